@@ -3,6 +3,8 @@
 from enum import Enum, auto
 from typing import NamedTuple
 
+from distopt.runs.unconverged import CHECKS
+
 
 class Finding(NamedTuple):
     """A reason to doubt a result. Tunings store it by position."""
@@ -18,6 +20,7 @@ class Finding(NamedTuple):
 class Effect(Enum):
     """What a finding means for a win."""
 
+    VOIDS = auto()  # the whole ranking, so that the table for a paper has it too
     OBJECTS = auto()
     UNDERSTATES = auto()  # its contender could only do better, so it objects to the wins of others alone
     INFORMS = auto()
@@ -38,27 +41,29 @@ KINDS = {
     "unfinished": Kind(Effect.INFORMS, "some runs did not finish"),
     "unstable": Kind(Effect.OBJECTS, "some runs diverged or were unstable"),
     "unhealthy": Kind(Effect.INFORMS, "some runs diverged, were unstable or learnt nothing"),
+    **{label: Kind(Effect.VOIDS, check.summary) for label, check in CHECKS.items() if check.voids_ranking},
     "lost": Kind(Effect.INFORMS),
     "averaged": Kind(Effect.OBJECTS, names_methods=True),
     "target": Kind(Effect.INFORMS, names_methods=True),
-    "presets": Kind(Effect.OBJECTS, names_methods=True),
+    "presets": Kind(Effect.VOIDS, names_methods=True),
     "step_time": Kind(Effect.INFORMS),
     "sharing": Kind(Effect.INFORMS),
-    "unequal": Kind(Effect.OBJECTS),
+    "unequal": Kind(Effect.VOIDS),
     "trials": Kind(Effect.UNDERSTATES, names_methods=True),
     "budgets": Kind(Effect.INFORMS),
     "settings": Kind(Effect.INFORMS, names_methods=True),
     "left_out": Kind(Effect.INFORMS),  # of advice
-    "goal": Kind(Effect.OBJECTS),
+    "goal": Kind(Effect.VOIDS),
     "gain": Kind(Effect.INFORMS),  # of advice
     "cause": Kind(Effect.INFORMS),  # of advice
-    "trivial": Kind(Effect.OBJECTS),
+    "trivial": Kind(Effect.VOIDS),
     "untuned": Kind(Effect.OBJECTS, names_methods=True),
     "order": Kind(Effect.INFORMS),  # of advice
     "screening": Kind(Effect.OBJECTS),  # of advice
     "resolution": Kind(Effect.INFORMS),
     "seeds": Kind(Effect.INFORMS),
     "improving": Kind(Effect.INFORMS),
+    **{label: Kind(Effect.INFORMS, check.summary) for label, check in CHECKS.items() if not check.voids_ranking},
     "round_robin": Kind(Effect.INFORMS),
     "shift": Kind(Effect.OBJECTS, "the final runs differ more than twofold in time from the trials that chose them"),
     "special": Kind(Effect.OBJECTS, "the search lost to a special case of the method", names_methods=True),
@@ -68,6 +73,8 @@ KINDS = {
     "rounds": Kind(Effect.OBJECTS, "the budget has fewer rounds than the method needs"),
     "relapse": Kind(Effect.INFORMS, "some final runs were unstable"),
     "failed": Kind(Effect.UNDERSTATES, "most trials failed or missed the target"),
+    "past_best": Kind(Effect.INFORMS, "some runs end worse than they were before"),
+    "warning": Kind(Effect.INFORMS),  # any other of a run
     "unsearched": Kind(Effect.INFORMS),  # of advice
     "consensus": Kind(Effect.INFORMS),  # of advice
     "scoring": Kind(Effect.INFORMS),  # of advice

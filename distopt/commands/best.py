@@ -43,7 +43,7 @@ def render_best(
     from distopt.analysis.comparison.samples import told
     from distopt.report import latex
     from distopt.report.answer.caption import write_caption
-    from distopt.report.answer.caveats import list_caveats, list_details
+    from distopt.report.answer.caveats import add_voiding_caveats, list_caveats, list_details
     from distopt.report.answer.statements import list_statements
     from distopt.report.answer.table import format_ranking, list_headings, list_settings, tabulate_ranking
     from distopt.report.labels import choose_names
@@ -70,5 +70,5 @@ def render_best(
     bullet = "- " if format == "markdown" else ""
     below = "".join(f"{bullet}{remarks(format, [note], WIDTH)}\n" for note in notes)
     if format == "latex":
-        return latex.add_caption(table, caption) + below
+        return latex.add_caption(table, add_voiding_caveats(caption, ranking.workloads, names)) + below
     return f"{remarks(format, [caption], WIDTH)}\n\n{table}\n{below}"

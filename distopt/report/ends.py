@@ -10,7 +10,7 @@ from distopt.report.longer import longer_command
 from distopt.report.order import round_robin
 from distopt.runs import checkpoints
 from distopt.runs.results import Run
-from distopt.runs.unconverged import PARTICIPATION, describe_health, describe_preempted_limit
+from distopt.runs.unconverged import CHECKS, describe_health
 from distopt.system.terminal import wrapped
 
 if TYPE_CHECKING:
@@ -40,7 +40,7 @@ def summary(run: Run, arguments: Sequence[str] | None = None, width: int | None 
         "lost": _lost(run),
         "shares": f"{_server(run)}workers waiting {_percent(numbers['worker_wait'])}",
         "useful": _describe_useful(run),
-        **{label: describe(run) for label, describe in PARTICIPATION.items()},
+        **{label: check.describe(run) for label, check in CHECKS.items()},
     }
     apart = numbers.get("consensus_distance_final")
     rows["consensus"] = None if apart is None else f"workers are {apart:.3g} from their mean"
@@ -49,7 +49,6 @@ def summary(run: Run, arguments: Sequence[str] | None = None, width: int | None 
             finals = [_final(metric, numbers.get(f"{split}_{metric.name}_final")) for metric in reversed(run.metrics)]
             rows[split] = f"{', '.join(finals)} (of the {run.evaluated})"
     rows["health"] = describe_health(run)
-    rows["budget"] = describe_preempted_limit(run)
     rows["devices"] = _devices(run)
     rows["parameters"] = f"{info['parameters']:,}" if info.get("parameters") else None
     if flops := info.get("step_flops"):

@@ -1,6 +1,5 @@
 """Many runs: finished ones are not repeated, seeds are trained together, and one that fails does not end the rest."""
 
-import re
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
@@ -35,7 +34,7 @@ from distopt.training.plan.loading import reusing
 if TYPE_CHECKING:
     from distopt.runs.results import Run
 
-__all__ = ["FEW", "NOT_STARTED", "End", "Sweep", "duration", "kind_of", "sweep"]
+__all__ = ["FEW", "NOT_STARTED", "End", "Sweep", "duration", "sweep"]
 
 NOT_STARTED = "not started"
 POLL_S = 0.5
@@ -315,7 +314,7 @@ class Sweep:
     def _print_warnings(self, label: str, run: "Run") -> None:
         """Print the new warnings of a run: those about its result, and all of a run in another process."""
         from distopt.runs.health import Health  # imports pandas
-        from distopt.runs.unconverged import list_result_warnings
+        from distopt.runs.unconverged import kind_of, list_result_warnings
 
         of_result = list_result_warnings(run)  # these have other numbers in every run
         for warning in run.info["warnings"]:
@@ -360,8 +359,3 @@ def _count_processes(pending: Sequence[Job]) -> int:
 def _refresh_fingerprint(job: Job) -> Job:
     """Return a job whose fingerprint covers its teacher, which an earlier stage has trained."""
     return Job.of(job.label, job.config) if job.after else job
-
-
-def kind_of(warning: str) -> str:
-    """Return what warnings have in common that differ only in numbers and remedy."""
-    return re.sub(r"\S*\d\S*", "", warning.partition(": ")[0])

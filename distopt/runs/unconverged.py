@@ -1,5 +1,9 @@
 """The warnings for a run that did not converge, each with its remedy."""
 
+import re
+from collections.abc import Callable
+from typing import NamedTuple
+
 from distopt.runs.early_finishers import (
     describe_early_finishers,
     describe_unused_budget,
@@ -20,31 +24,40 @@ from distopt.schema import SAMPLE_BUDGETS
 from distopt.schema.choices import packaged
 from distopt.system.extras import optional
 
-#: the warnings about who took part in a run, by their labels in its summary
-PARTICIPATION = {
-    "stall": describe_stall,
-    "trace": describe_unmet_trace,
-    "failures": describe_waiting,
-    "departed": describe_departures,
-    "dropped": describe_ignored_workers,
-    "clipped": describe_clipping,
-    "unused": describe_unused_budget,
-    "end": describe_early_finishers,
-}
+HEALTH = "health"  # the label of the warning about a run's curves
+
+
+class Check(NamedTuple):
+    """A warning about a run's result. A comparison of that run has it as a caveat."""
+
+    describe: Callable[[Run], str | None]
+    summary: str  # stands for it in several runs
+    voids_ranking: bool = False  # the run is not the experiment that was asked for
 
 
 def list_result_warnings(run: Run) -> list[str]:
     """Return what a finished run's curves and budget call for."""
+    return list(find_result_warnings(run).values())
+
+
+def find_result_warnings(run: Run) -> dict[str, str]:
+    """Return the same by their labels: those of `CHECKS`, `HEALTH`, or `warning` if a check fails."""
+    warnings: dict[str, str] = {}
     if not run.finished:
-        return []
-    warnings: list[str] = []
-    with optional("the checks of the result are incomplete", warnings.append):
-        checks = (describe_preempted_limit, *PARTICIPATION.values())
-        warnings.extend(warning for check in checks if (warning := check(run)))
+        return warnings
+    with optional("the checks of the result are incomplete", lambda failure: warnings.update(warning=failure)):
+        for label, check in CHECKS.items():
+            if warning := check.describe(run):
+                warnings[label] = warning
         diagnosis = diagnose_run(run)
         if diagnosis and (remedy := suggest_remedy(run, diagnosis)):
-            warnings.append(f"{diagnosis.health}: {diagnosis.evidence}; {remedy}")
+            warnings[HEALTH] = f"{diagnosis.health}: {diagnosis.evidence}; {remedy}"
     return warnings
+
+
+def kind_of(warning: str) -> str:
+    """Return what warnings have in common that differ only in numbers and remedy."""
+    return re.sub(r"\S*\d\S*", "", warning.partition(": ")[0])
 
 
 def describe_health(run: Run) -> str | None:
@@ -101,3 +114,17 @@ def find_exhausted_budget(run: Run) -> str | None:
         key = next((key for key in SAMPLE_BUDGETS if run.config.get(key) is not None), None)
         return key and f"{key}={run.config[key]}"
     return run.stop.setting if run.stop and run.stop.is_by_budget else None
+
+
+#: by their labels in a run's summary, which are also their kinds of caveat
+CHECKS = {
+    "budget": Check(describe_preempted_limit, "the default epochs ended runs before their limit; add epochs=null"),
+    "stall": Check(describe_stall, "runs ended early, since absent workers never return", voids_ranking=True),
+    "trace": Check(describe_unmet_trace, "runs never meet cluster.failures.trace", voids_ranking=True),
+    "failures": Check(describe_waiting, "updates waited for failed workers"),
+    "departed": Check(describe_departures, "the method does not forget a worker that leaves"),
+    "dropped": Check(describe_ignored_workers, "the commits of some workers come too late to be accepted"),
+    "clipped": Check(describe_clipping, "a limit of the optimizer clipped commits"),
+    "unused": Check(describe_unused_budget, "runs used clearly less than their budget", voids_ranking=True),
+    "end": Check(describe_early_finishers, "some workers finished early, and others trained alone", voids_ranking=True),
+}

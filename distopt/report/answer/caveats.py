@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from distopt.analysis.findings import KINDS, Finding, name_kind
+from distopt.analysis.findings import KINDS, Effect, Finding, name_kind
 from distopt.analysis.standings import Standings
 from distopt.errors import listed
 from distopt.report.answer.wording import join_clauses, join_names, name_workload
@@ -56,6 +56,12 @@ def list_caveats(workloads: Sequence[Standings], names: Names) -> list[Caveat]:
 def list_details(caveats: Sequence[Caveat]) -> list[str]:
     """Return the sentences of caveats where there is room for all."""
     return [sentence for caveat in caveats for sentence in caveat.details or [caveat.sentence]]
+
+
+def add_voiding_caveats(caption: str, workloads: Sequence[Standings], names: Names) -> str:
+    """Return the caption of a table that is read alone, followed by the caveats that void its ranking."""
+    caveats = [caveat for caveat in list_caveats(workloads, names) if KINDS[caveat.kind].effect is Effect.VOIDS]
+    return " ".join([caption, *(f"Caveat: {caveat.sentence.removesuffix('.')}." for caveat in caveats)])
 
 
 def _select_findings(standings: Standings) -> Iterator[Finding]:

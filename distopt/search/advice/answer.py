@@ -33,6 +33,7 @@ from distopt.search.advice.plan import Plan
 from distopt.search.advice.timing import describe_servers
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.journal import turn
+from distopt.search.tuning.remarks import audit_final_runs
 
 COARSE = Finding("screening", None, "each method had one coarse search; distopt tune searches more thoroughly")
 
@@ -45,6 +46,7 @@ def collect_advice(found: Measured) -> Advice:
     easier = targets.table(found)
     findings = [COARSE] if record.standings.is_contested else []
     findings += _audit_search(found, record.standings, rows)
+    findings += audit_final_runs(record)
     findings += advice.compare_leaders(easier, rows["optimizer"][0])
     searched = [
         {"optimizer": label, "setting": str(question.spell_method(each.method, each.setting)), "updates": each.updates}

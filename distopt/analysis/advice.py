@@ -60,9 +60,8 @@ def tabulate_contenders(record: Record, details: Mapping[str, Mapping[str, Any]]
     for label in dict.fromkeys([*(place.name for place in standings.places), *details]):
         place = standings.find_place(label)
         time = place.estimate.interval if place else UNKNOWN
-        rows.append(
-            {"optimizer": label, **time.columns(TIME), **_compute_speedup(place, record, budget_s), **details[label]}
-        )
+        speedup = _compute_speedup(place, record, budget_s)
+        rows.append({"optimizer": label, **time.columns(TIME), **speedup, **details[label]})
     of_method = next(row for row in rows if row["optimizer"] != ONE_WORKER_LABEL)  # which has all columns
     table = pd.DataFrame(rows, columns=list(of_method))
     fastest_s = select_methods(table)[TIME][0]

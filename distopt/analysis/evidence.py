@@ -5,6 +5,7 @@ Each gives its `estimate`, and can `compare` itself with a leader's. A sweep cou
 
 import math
 from collections.abc import Mapping, Sequence
+from decimal import Decimal
 from enum import Enum, auto
 from typing import NamedTuple
 
@@ -237,8 +238,9 @@ def choose_margin(value: float) -> float:
     """Return the largest round number, such as 0.001, 0.002 or 0.005, that is a `SMALL` share of a value at most."""
     if not value:
         return 0.0
-    digit, _, exponent = f"{SMALL * abs(value):e}".partition("e")
-    return float(f"{max(step for step in (1, 2, 5) if step <= float(digit))}e{exponent}")
+    most = Decimal(f"{SMALL * abs(value):.6g}")
+    round_numbers = [Decimal(digit).scaleb(most.adjusted()) for digit in (1, 2, 5)]
+    return float(max(number for number in round_numbers if number <= most))
 
 
 def divide_medians(above: BySeed, below: BySeed) -> Interval:

@@ -1,7 +1,6 @@
 """The verdict on final values: its laws, its allowance for a search's luck, and its margin."""
 
 import math
-from pathlib import Path
 
 import numpy as np
 import pytest
@@ -14,8 +13,10 @@ from distopt.analysis.tuning.tuned import Trial
 from distopt.records import ACCURACY, LOSS
 from distopt.report.answer.statements import describe_standings
 from distopt.report.labels import Names
+from distopt.runs.results import load
 from distopt.schema.overrides import Overrides
-from tests.search.tuning.made_up import FINAL, score, search
+from tests.report.comparison.curves import write_run
+from tests.search.tuning.made_up import FINAL, TIME, score, search
 
 ORDER = ["behind", "open", "level", "leads"]  # from the worst
 
@@ -85,10 +86,15 @@ def test_the_allowance_is_the_spread_of_the_leaders_best_trials(trials, verdict)
     assert read_verdict(tune(finals, trials={"a": trials, "b": [0.9, 0.5, 0.1]})) == verdict
 
 
-def test_trials_for_another_goal_give_no_allowance():
+def test_trials_for_another_goal_give_no_allowance(tmp_path):
     times = tuple(Trial(Overrides({"x": time_s}), (score(time_s),)) for time_s in (10, 20, 30))
     searches = [search("a", *[0.9] * 6, trials=times), search("b", *[0.8] * 6)]
-    assert read_verdict(Record(Path(), {}, FINAL, searches, is_rescored=True).standings) == "behind"
+    runs = {}
+    for i, tuned in enumerate(searches):
+        own = [load(write_run(tmp_path, tuned.label, tuned.final[0].value, seed=seed)) for seed in range(6)]
+        searches[i] = tuned._replace(final=tuple(map(TIME.score, own))).stored
+        runs |= {run.folder: run for run in own}
+    assert read_verdict(Record(tmp_path, {}, TIME, searches).rescored(FINAL, runs).standings) == "behind"
 
 
 def test_a_gap_within_the_margin_is_behind_only_in_a_sweep():

@@ -72,3 +72,9 @@ def test_a_sweep_whose_workers_finish_early_says_so_to_the_reader_of_a_paper(tmp
     shards = "model=logistic workers=6 dataset.partition=dirichlet dataset.alpha=0.05 epochs=3 evaluate.points=2"
     run_here(f"run -m launcher=sim {shards} optimizer=dpsgd,averaging optimizer.window=2 processes=1".split(), ".")
     assert "finished early" in Path("results/answer.tex").read_text()
+
+
+def test_a_sweep_whose_runs_trained_unequal_samples_says_so(tmp_path):
+    for name, budget in (("agn", 1), ("adag", 10**6)):
+        write_run(tmp_path, name, facts=folders.info(local_steps=budget))
+    assert read_caveats(tmp_path)["unused"].startswith("ADAG: the run has used only 0 % of its budget")

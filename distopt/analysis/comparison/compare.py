@@ -239,7 +239,7 @@ def _rows(group: Group, reference: str | None, target: float | None, metric: Met
     for one, base in zip(measured.values(), bases, strict=True):
         paired = against(one, measured[base.runs], target) if base else {"reference": None}
         judged = judge_configuration(one, target) | order_configuration(one, target)
-        rows.append({"group": group.name, **row(one, target), **paired, **_summed(one.configuration), **judged})
+        rows.append({"group": str(group.name), **row(one, target), **paired, **_summed(one.configuration), **judged})
     leading = [name for name in (*OWN, *(rows[0] if rows else ()), *PAIRED) if name not in SUMMED + JUDGED]
     if group.tuning:
         rows = list(tabulate_tuning(group, {each["configuration"]: each for each in rows}, target))

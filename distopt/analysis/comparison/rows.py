@@ -165,7 +165,7 @@ def row(measured: Measured, target: float) -> dict[str, Any]:
     configuration, finals = measured.configuration, np.array([*measured.finals.values()])
     times, updates = (measured.costs(target, curves) for curves in (measured.curves, measured.updates))
     return {
-        "configuration": configuration.label,
+        "configuration": str(configuration.label),
         "seeds": len(configuration.seeds),
         "runs": len(configuration.runs),
         "status": configuration.status,
@@ -211,7 +211,7 @@ def against(measured: Measured, base: Measured, target: float) -> dict[str, Any]
     updates = divide_medians(*(one.count_lasting_costs(target, one.updates) for one in (base, measured)))
     difference, p_value = subtract_paired(measured.finals, {} if measured is base else base.finals)
     return {
-        "reference": base.configuration.label,
+        "reference": str(base.configuration.label),
         **times.columns("te_target"),
         **_area_ratio(measured, base).columns("te_area"),
         **difference.columns("difference"),

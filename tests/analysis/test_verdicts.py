@@ -67,3 +67,12 @@ def test_a_cluster_is_judged_by_the_geometric_mean_of_its_workloads():
         return rank_cluster(workloads).find_place("b").gap.verdict
 
     assert (judge_cluster(2.0, 0.8), judge_cluster(2.0, 0.7)) == ("behind", "level")
+
+
+def test_a_rival_that_may_be_much_faster_is_open_and_not_level():
+    assert judge_searches([10.0] * 6, [5.0, *[10.5] * 5]) == {"open"}
+
+
+def test_a_search_without_a_setting_misses_with_every_seed_of_the_leader():
+    standings = rank_searches([search("a", *[10] * 6), search("b", np.inf)], TIME)
+    assert (standings.places[1].gap.verdict, standings.winner.name) == ("behind", "a")

@@ -132,3 +132,8 @@ def test_the_statement_has_the_paired_gap_with_its_interval(gap, sentence):
     text = statement.partition(sentence.partition("{}")[0])[2].partition(" lower")[0]
     assert statement.endswith(sentence.format(text))
     assert [float(number) for number in text.split(" ± ")] == pytest.approx([gap, (high - low) / 2], rel=0.04)
+
+
+def test_many_rivals_get_the_range_of_their_gaps():
+    standings = tune({label: 0.9 - 0.1 * i + 0.001 * i * np.linspace(-1, 1, 6) for i, label in enumerate("abcdef")})
+    assert describe_standings(standings, Names()) == "a wins. Behind: b, c, d, e and f end 0.1 to 0.5 lower."

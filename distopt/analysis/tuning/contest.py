@@ -79,7 +79,7 @@ def _enter_contender(searches: Sequence[Tuned], goal: Goal, special: SpecialCase
         median.label,
         collect_scores(searches, goal),
         selection,
-        seeds=sum(score.ending != "re-timed" for score in reported),
+        seeds=sum(search.seeds for search in searches),
         final=float(np.mean([score.last for score in finals])) if finals else np.nan,
         has_failed=any(score.unstable or score.ending == "failed" for score in reported),
     )

@@ -42,6 +42,11 @@ class Tuned(NamedTuple):
         return self.final + self.added
 
     @property
+    def seeds(self) -> int:
+        """The number of those runs; a re-timed time has none."""
+        return sum(score.ending != "re-timed" for score in self.reported)
+
+    @property
     def finished(self) -> bool:
         """Whether there is a choice, and none of the runs that report it failed."""
         return self.chosen is not None and all(each.ending != "failed" for each in self.final)

@@ -91,14 +91,17 @@ def _describe_special_cases(standings: Standings, names: Names) -> Iterator[str]
 
 
 def _describe_gaps(places: Sequence[Place], measure: Measure, names: Names) -> str:
-    gaps = [format_gap(place, measure) for place in places]
-    verb, unit = ("take", " as long") if measure.is_timed else ("end", "")
     if len(places) > NAMED:
-        least = gaps[0].removesuffix(" times")
-        return f"{_name_places(places, names, in_sentence=True)} {verb} {least} to {gaps[-1]}{unit}"
-    clauses = [f"{_name_places(places[:1], names, in_sentence=True)} {verb}s {gaps[0]}{unit}"]
-    for place, gap in zip(places[1:], gaps[1:], strict=True):
-        clauses.append(f"{_name_places([place], names, in_sentence=True)} {gap}")
+        least, *_, most = sorted(places, key=lambda place: abs(place.gap.interval.value))
+        sizes = f"{_format_size(least, measure)} to {_format_size(most, measure)}"
+        gaps = f"take {sizes} times as long" if measure.is_timed else f"end {sizes} {_name_side(most)}"
+        return f"{_name_places(places, names, in_sentence=True)} {gaps}"
+    first, *others = places
+    gap = _format_gap(first, measure)
+    predicate = f"takes {gap} as long" if measure.is_timed else f"ends {gap}"
+    clauses = [f"{_name_places([first], names, in_sentence=True)} {predicate}"]
+    for place in others:
+        clauses.append(f"{_name_places([place], names, in_sentence=True)} {_format_gap(place, measure)}")
     return join_clauses(clauses)
 
 
@@ -107,7 +110,7 @@ def _name_rivals(places: Sequence[Place], measure: Measure, names: Names) -> str
     if measure.is_timed or len(places) > NAMED:
         return _name_places(places, names, in_sentence=True)
     titles = [_name_places([place], names, in_sentence=True) for place in places]
-    return join_names([f"{title} ({format_gap(place, measure)})" for title, place in zip(titles, places, strict=True)])
+    return join_names([f"{title} ({_format_gap(place, measure)})" for title, place in zip(titles, places, strict=True)])
 
 
 def list_pair_verdicts(workloads: Sequence[Standings], names: Names) -> Iterator[list[str]]:
@@ -119,21 +122,30 @@ def list_pair_verdicts(workloads: Sequence[Standings], names: Names) -> Iterator
             yield [name_workload(standings, names), *rivals, size, str(gap.verdict)]
 
 
-def format_gap(place: Place, measure: Measure) -> str:
-    """Return a gap with about two digits: `2.1 times`, or with its interval `0.020 ± 0.004 lower`."""
-    gap = place.gap.interval
-    size = abs(gap.value)
-    if 10 <= size < 1e6:
-        text = f"{size:,.0f}"
-    elif measure.is_timed:
-        text = f"{size:.2f}" if size < 1.1 else f"{size:.1f}"
-    else:
-        text = f"{size:.2g}"
+def _format_gap(place: Place, measure: Measure) -> str:
+    """Return `2.1 times`, or a difference with its interval, such as `0.020 ± 0.004 lower`."""
+    gap, size = place.gap.interval, _format_size(place, measure)
     if measure.is_timed:
-        return f"{text} times".replace("inf", "∞")
+        return f"{size} times"
     if math.isfinite(gap.low):
-        (text,) = format_means([gap._replace(value=size)])
-    return f"{text} {'higher' if gap.value > 0 else 'lower'}"
+        (size,) = format_means([gap._replace(value=abs(gap.value))])
+    return f"{size} {_name_side(place)}"
+
+
+def _format_size(place: Place, measure: Measure) -> str:
+    """Return the size of a gap with about two digits."""
+    size = abs(place.gap.interval.value)
+    if math.isinf(size):
+        return "∞"
+    if 10 <= size < 1e6:
+        return f"{size:,.0f}"
+    if not measure.is_timed:
+        return f"{size:.2g}"
+    return f"{size:.2f}" if size < 1.1 else f"{size:.1f}"
+
+
+def _name_side(place: Place) -> str:
+    return "higher" if place.gap.interval.value > 0 else "lower"
 
 
 def _describe_setbacks(standings: Standings, names: Names) -> Iterator[str]:

@@ -78,7 +78,7 @@ def build_trainer(dataset: str, pooling: int) -> Train:
     @jax.jit
     def compute_finals(setting: Hyperparameters, weights: Any, batches: Any, held_out: Any) -> Any:
         def take_step(_: int, state: plain_training.State) -> plain_training.State:
-            return plain_training.train_round(ADAM, setting, state, samples, batches)  # type: ignore[no-any-return]
+            return plain_training.train_round(ADAM, setting, state, samples, batches)
 
         state = jax.lax.fori_loop(0, STEPS, take_step, plain_training.start_run(ADAM, weights, 1))
         return plain_training.evaluate(state.center, held_out)

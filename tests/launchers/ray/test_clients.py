@@ -42,7 +42,7 @@ def test_a_killed_worker_and_a_resumed_run_end_where_simulation_does(tmp_path):
     columns = ["update", "client", "steps", "bytes_up"]
     assert real.commits[columns].equals(simulated.commits[columns])
     centers = real.commits["bytes_down"] / simulated.commits["bytes_down"]
-    assert sorted(centers)[-2:] == [1, 2], "the replacement has fetched one"
+    assert set(centers) == {1, 2}, "each worker of the replaced actor has fetched one"
     with np.load(folder / "model.npz") as ours, np.load(simulated.folder / "model.npz") as theirs:
         for name in ours.files:
             np.testing.assert_allclose(ours[name], theirs[name], atol=1e-5)

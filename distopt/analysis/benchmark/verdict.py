@@ -60,10 +60,12 @@ class Judgement(NamedTuple):
     uncompressed: Gain = NO_GAIN
     strongest: NamedGain = NamedGain()
     synchronous: NamedGain = NamedGain()
-    handicapped: Collection[str] = ()  # the classes in which a rival uses a window that the method was not given
+    handicapped: Collection[
+        str
+    ] = ()  # the classes that it loses only to a withheld window or to challengers, if at all
 
     def decide_class(self, links: str) -> str | None:
-        """Return the verdict in a class of links. A lack of windows can only understate a gain, so it is no loss."""
+        """Return the verdict in a class of links. A narrower search can only understate a gain, so it is no loss."""
         if links not in self.by_class:
             return None
         verdict = self.by_class[links].verdict
@@ -162,13 +164,16 @@ def judge_method(method: Sequence[Searched], baselines: Sequence[Searched], grid
         return Judgement()
     duels = [*list_duels(method, baselines, grid)]
     uncompressed = [searched for searched in baselines if not searched.compresses]
+    unchallenged = score_classes([*list_duels(method, [*map(Searched.drop_challengers, baselines)], grid)])
+    lost = {links for links, gain in unchallenged.items() if gain.verdict == SLOWER}
+    lost -= {classify_links(duel.ratio) for duel in duels if duel.missing_windows}
     return Judgement(
         by_class=score_classes(duels),
         score=compute_score(duels),
         uncompressed=compute_score([*list_duels(method, uncompressed, grid)]),
         strongest=compare_with_strongest(method, baselines, grid),
         synchronous=compare_without_communication(method, baselines, grid),
-        handicapped={classify_links(duel.ratio) for duel in duels if duel.missing_windows},
+        handicapped=set(LINK_CLASSES) - lost,
     )
 
 

@@ -19,5 +19,8 @@ decayed: null  # the parameters that decay: matrices, which spares norms and bia
 tune:
   learning_rate: tag(log,interval(0.002,0.2))
   adam_learning_rate: tag(log,interval(0.0001,0.01))
-  at_server:
+  momenta:
     momentum: interval(0,0.95)
+  start:
+    momentum: 0.45
+    clip_norm: 0.5

@@ -11,5 +11,8 @@ coupled_decay: false  # true: weight_decay is an L2 term of the gradient, as in 
 decayed: null  # the parameters that decay: matrices, which spares norms and biases, or patterns of names, such as ['*/kernel']; null: all
 tune:
   learning_rate: tag(log,interval(0.005,0.5))
-  at_server:
+  momenta:
     momentum: interval(0,0.95)
+  start:
+    momentum: 0.45
+    clip_norm: 1.0

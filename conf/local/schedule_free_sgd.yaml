@@ -12,5 +12,8 @@ coupled_decay: false  # true: weight_decay is an L2 term of the gradient, as in 
 decayed: null  # the parameters that decay: matrices, which spares norms and biases, or patterns of names, such as ['*/kernel']; null: all
 tune:
   learning_rate: tag(log,interval(0.05,5))
-  at_server:
+  momenta:
     b1: interval(0.5,0.95)
+  start:
+    b1: 0.7
+    clip_norm: 1.0

@@ -10,3 +10,5 @@ coupled_decay: false  # true: weight_decay is an L2 term of the gradient, as in 
 decayed: null  # the parameters that decay: matrices, which spares norms and biases, or patterns of names, such as ['*/kernel']; null: all
 tune:
   learning_rate: tag(log,interval(0.01,1))
+  start:
+    clip_norm: 1.0

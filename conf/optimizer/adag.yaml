@@ -7,7 +7,7 @@ form: weight  # as in the thesis's runs; norm (one scale per commit, needs a lar
 placement: server  # the server keeps pulled centers (n copies); message: commits carry them; worker: pulls again, scales
 tune:
   window: tag(log,interval(1,50))
-  gamma: tag(log,interval(1e-7,1e-3))
+  gamma: tag(log,interval(1e-7,1.0))
   includes:
     agn: optimizer.gamma=1e30
     downpour:

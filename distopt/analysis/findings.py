@@ -50,6 +50,7 @@ KINDS = {
     "sharing": Kind(Effect.INFORMS),
     "unequal": Kind(Effect.VOIDS),
     "trials": Kind(Effect.UNDERSTATES, names_methods=True),
+    "spaces": Kind(Effect.OBJECTS, names_methods=True),
     "budgets": Kind(Effect.INFORMS),
     "settings": Kind(Effect.INFORMS, names_methods=True),
     "left_out": Kind(Effect.INFORMS),  # of advice

@@ -67,7 +67,7 @@ def _inner(name: str) -> dict[str, Any]:
     spaces |= {"learning_rate" if key == rate else key: each for key, each in (_declared(make) or {}).items()}
     declaration = _spaces("local", found, spaces)
     if momenta := {key: (0.0, 0.95) for key in OPTAX_MOMENTA if ":" not in name and type(own.get(key)) is float}:
-        declaration["at_server"] = _spaces("local", found, momenta)
+        declaration["momenta"] = _spaces("local", found, momenta)
     return found | {"tune": declaration}
 
 
@@ -162,7 +162,8 @@ def ignores_local(given: Mapping[str, Any]) -> bool:
     return built is not None and not local.is_used(optimizers.factory(given["name"]), built)
 
 
-def runs_local_at_server(given: Mapping[str, Any], workers: int) -> bool:
-    """Return whether the server of an optimizer with these valid settings runs the configured inner optimizer."""
-    worker = optimizers.build(given, optax.identity(), workers).worker
-    return worker.leaves_steps_to_server and bool(others.parameter(optimizers.factory(given["name"]), ["local"]))
+def describe_steps(given: Mapping[str, Any], workers: int) -> tuple[bool, bool]:
+    """Return for valid settings whether the server runs the inner optimizer, and whether commits can be stale."""
+    built = optimizers.build(given, optax.identity(), workers)
+    takes_local = bool(others.parameter(optimizers.factory(given["name"]), ["local"]))
+    return built.worker.leaves_steps_to_server and takes_local, not built.synchrony.barrier(built.workers or workers)

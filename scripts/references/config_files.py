@@ -51,10 +51,11 @@ def read_config_file(name: str) -> ConfigFile:
 def render_search_space(file: ConfigFile, prefix: str = "") -> Iterator[str]:
     """Yield what `distopt tune` searches, and the special cases that it tries."""
     spaces = {key: space for key, space in file.tune.items() if key not in (*Declared._fields, UNSEARCHED)}
+    spaces |= file.tune.get("momenta", {})
     if ranges := join_code(f"{prefix}{key}={space}" for key, space in flat(spaces).items()):
         inner = f"; also with `local={file.tune['local']}`" if file.tune.get("local") else ""
-        if at_server := join_code(f"{prefix}{key}={space}" for key, space in file.tune.get("at_server", {}).items()):
-            inner += f"; at the server also {at_server}"
+        if start := " ".join(f"{prefix}{key}={value}" for key, value in file.tune.get("start", {}).items()):
+            inner += f"; second start `{start}`"
         yield f"Search space: {ranges}{inner}."
     for other, how in file.tune.get("includes", {}).items():
         overrides, condition = (how, "") if isinstance(how, str) else (how["set"], f", if that has `{how['when']}`")

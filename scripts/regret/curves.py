@@ -35,27 +35,11 @@ class Problem(NamedTuple):
     """An MLP with one hidden layer, which is to reach an accuracy."""
 
     overrides: str
-    spaces: str  # in place of the declared ones
     target: float
     seconds: float
     lowest_rate: float  # of the dense search
     pooling: int = 1  # pixels along each side that become one feature
     validation: int = 500  # samples at most
-
-
-PROBLEMS = {
-    "digits": Problem("workers=8 local=adam model.hidden=[64]", "optimizer.window=1,2,4,8,16,32", 0.95, 4.0, 0.008),
-    # Held out: do not develop the search on it.
-    "mnist": Problem(
-        "workers=8 local=sgd dataset=mnist dataset.partition=dirichlet dataset.alpha=0.3 "
-        "model.hidden=[16] batch_size=8 dataset.download=false",
-        "",
-        0.75,
-        6.0,
-        0.0905,
-        pooling=4,
-    ),
-}
 
 
 def snap_number(value: float | str, unit: float = 1.0) -> float:

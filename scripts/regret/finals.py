@@ -134,6 +134,7 @@ class CopyScorer(Scorer):
 def search_copies(problem: Problem, trials: int, count: int) -> Iterator[Tuned]:
     """Yield the search of each copy, with the runs of its setting on all `FINAL_SEEDS` as its final runs."""
     (contender,) = build_contenders(Overrides.parse(problem.method))
+    contender = contender.limit_momenta(at_server=True, at_workers=False)  # the plain loop has no second start
     is_valid = cache(lambda pair: contender.accepts(dict([pair])))  # these methods check each value by itself
     domain = build_domain(contender)._replace(accepts=lambda setting: all(map(is_valid, setting.items())))
     settings = Settings(trials=trials, sampler=COORDINATE)

@@ -34,7 +34,6 @@ from scripts.tools.plain_training import Hyperparameters, Method
 PROBLEM = Problem(
     "workers=16 local=adam dataset=mnist dataset.alpha=0.3 dataset.partition=dirichlet dataset.download=false "
     "model.hidden=[16] batch_size=8 evaluate.average=polynomial",
-    spaces="",
     target=0.87,
     seconds=40.0,
     lowest_rate=0.008,

@@ -3,19 +3,14 @@
 import math
 from collections.abc import Sequence
 from functools import partial
-from itertools import product
 from statistics import geometric_mean
 
 from distopt.analysis.evidence import MISS
-from scripts.regret.curves import RATE_UNIT, Curves, snap_number
+from scripts.regret.curves import Curves
 from scripts.tools.plain_training import Hyperparameters
 
 MEASURING = range(1000, 1024)
 CHOOSING = range(2000, 2024)
-HEATS = ((1, 100), (3, 24), (8, 6), (24, 1))  # seeds, and the settings that go on
-WINDOWS = (1, 2, 4, 8, 16, 32)
-OUTER_RATES = (0.5, 1.0, 2.0, 4.0)
-MOMENTA = (0.0, 0.225, 0.45, 0.675, 0.9)
 PATIENCE = 2.0  # times the best time so far, after which the dense search prunes a run
 
 
@@ -25,18 +20,6 @@ def measure_time(
     """Return the geometric mean of a setting's times to the target."""
     limit = MISS * min(deadline, curves.problem.seconds)
     return geometric_mean(min(curves.score(setting, seed, network, deadline).value, limit) for seed in seeds)
-
-
-def find_best(curves: Curves, network: str, method: str) -> Hyperparameters:
-    """Return the winner of successive halving over a grid: of 54 settings for local SGD, and of 600 for DiLoCo."""
-    rates = [snap_number(curves.problem.lowest_rate * 2 ** (step / 2), RATE_UNIT) for step in range(9)]
-    if method == "averaging":
-        settings = [Hyperparameters(*values) for values in product(WINDOWS, rates)]
-        known = settings[len(settings) // 2]
-    else:
-        settings = [Hyperparameters(*values) for values in product(WINDOWS, rates[::2], OUTER_RATES, MOMENTA)]
-        known = find_best(curves, network, "averaging")
-    return halve_settings(curves, network, settings, HEATS, known)
 
 
 def halve_settings(

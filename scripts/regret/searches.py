@@ -1,22 +1,16 @@
-"""The searches of `distopt tune`, with their runs looked up in cached curves."""
+"""Scores the trials of a search by cached curves."""
 
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from functools import cache
 
 import numpy as np
 from rich.console import Console
 
 from distopt.analysis.goal import DEADLINE, Goal, Score
-from distopt.analysis.tuning.tuned import Trial, Tuned, ranked
-from distopt.records import ACCURACY
+from distopt.analysis.tuning.tuned import Trial
 from distopt.schema.overrides import Overrides
-from distopt.search.tuning.contenders import build_contenders
-from distopt.search.tuning.proposals import Proposer
 from distopt.search.tuning.scoring import Scorer, Task
-from distopt.search.tuning.search import Search
-from distopt.search.tuning.settings import COORDINATE, Settings
-from distopt.search.tuning.starts import build_domain
 from scripts.regret.curves import Curves, snap_to_grid
 
 SEEDS = 24  # from which each search draws its own, so that searches share curves
@@ -52,19 +46,3 @@ class CachedScorer(Scorer):
         return self._select_curves(setting).score(
             snap_to_grid(setting), self._replace_seed(seed), self._network, *limits
         )
-
-
-def make_searches(curves: Curves, network: str, method: str, trials: int, searches: int) -> Iterator[Tuned]:
-    """Yield each search with its choice. It tries no special case, like that of a method which declares none."""
-    problem = curves.problem
-    (contender,) = build_contenders(Overrides.parse(f"optimizer={method} {problem.overrides} {problem.spaces}"))
-    is_valid = cache(lambda pair: contender.accepts(dict([pair])))  # these methods check each value by itself
-    domain = build_domain(contender)._replace(accepts=lambda setting: all(map(is_valid, setting.items())))
-    goal = Goal(ACCURACY, "validation", problem.target, problem.seconds, problem.seconds, equal=True)
-    settings = Settings(trials=trials, sampler=COORDINATE)
-    for number in range(searches):
-        task = Task(contender, settings, goal, number)
-        search = Search(task, QUIET, scorer=CachedScorer(task, lambda _: curves, network))
-        search.follow(Proposer(domain, goal, search.trials).propose(settings.restarts, number))
-        chosen = search.select() or ranked(search.trials.values(), goal)[0].setting
-        yield search.tuned._replace(chosen=chosen)

@@ -103,7 +103,9 @@ def test_a_command_that_trains_keeps_methods_and_problems_apart(command):
             assert (printed.returncode, f"{file} has changed" in printed.stderr) == (0, True)
         else:
             rankings.insert(0, ["averaging"])
-            assert list_rankings(distopt.compare(["out"])) == rankings, ended.stderr
+            alone = ["one worker"] if command == "advise" else []
+            expected = [sorted(labels + alone) for labels in rankings]
+            assert list_rankings(distopt.compare(["out"])) == expected, ended.stderr
         write(0)
 
 

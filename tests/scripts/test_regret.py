@@ -7,12 +7,9 @@ import numpy as np
 import pytest
 
 from scripts.regret import finals
-from scripts.regret.curves import PROBLEMS, Curves, snap_to_grid
-from scripts.regret.errors import MeasuredSearches, measure_claims
-from scripts.regret.searches import make_searches
+from scripts.regret.curves import Curves, Problem, snap_to_grid
 from scripts.tools import plain_training as plain
 from scripts.tools.plain_training import Hyperparameters
-from tests.search.tuning.made_up import score, search
 
 
 @pytest.mark.parametrize("is_synchronous", [False, True])
@@ -33,26 +30,13 @@ def test_rounds_of_one_step_are_nesterovs_method_or_gradient_descent(is_synchron
     np.testing.assert_allclose(np.vstack(jax.tree.leaves(state.center)), expected, atol=1e-5)
 
 
-def test_a_search_runs_on_cached_curves_and_writes_no_file(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-    curves = Curves(PROBLEMS["digits"], tmp_path / "curves.json")
-    (found,) = make_searches(curves, "wan", "averaging", trials=3, searches=1)
-    chosen = snap_to_grid(found.chosen)
-    assert chosen == snap_to_grid({"optimizer.window": 8, "local.learning_rate": 0.016})
-    assert not list(tmp_path.iterdir())
+def test_a_cached_curve_is_pruned_and_then_extended(tmp_path):
+    problem = Problem("workers=8 local=adam model.hidden=[64]", 0.95, 4.0, 0.008)
+    curves = Curves(problem, tmp_path / "curves.json")
+    chosen = snap_to_grid({"optimizer.window": 8, "local.learning_rate": 0.016})
     assert curves.score(chosen, 99, "wan", deadline=0.1)[:2] == (math.inf, "pruned")
     extended = curves.score(chosen, 99, "wan")
-    assert extended[:3] == Curves(PROBLEMS["digits"], tmp_path / "curves.json").score(chosen, 99, "wan")[:3]
-
-
-@pytest.mark.parametrize(("regret", "claims"), [(1, [0, 1]), (1.5, [1, 0.5])])
-def test_claims_are_counted_against_the_scaled_truth(regret, claims):
-    def measure(label, best_s, regret):
-        runs = [score(best_s * regret * factor) for factor in np.linspace(0.98, 1.02, 8)]
-        return MeasuredSearches([search(label, 1, final=(), samples=10**6)], [runs], best_s, 100)
-
-    methods = {"a": measure("a", 1, 1), "b": measure("b", 7, regret)}
-    assert [measure_claims(methods, gap, searches=1, draws=2) for gap in (1, 1.5)] == claims
+    assert extended[:3] == Curves(problem, tmp_path / "curves.json").score(chosen, 99, "wan")[:3]
 
 
 def test_copies_on_a_quadratic_are_seldom_behind_and_a_collapsing_one_is_never_level():

@@ -1,6 +1,7 @@
 """What speaks against the result of a tuning; `distopt.analysis.findings` lists the kinds."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import product
 from pathlib import PurePath
 
 import numpy as np
@@ -16,6 +17,8 @@ GROSS = 2.0  # the same for a loss in a single search
 DISAGREE = 1.5  # ratio of the slowest search's time to the fastest one's
 SHIFT = 2.0  # ratio of the times of final runs and chosen trials; selection bias typically gives up to 1.3
 UNEVEN = 2.0  # ratio of the trials that searches made, from which they cannot have been allowed equally many
+#: by contender and inner optimizer: the keys that its search could set, each with its list of values or else empty
+InnerSpaces = Mapping[str, Mapping[str, Mapping[str, str]]]
 
 
 def audit(searches: Sequence[Tuned], goal: Goal, min_rounds: Mapping[str, int]) -> list[Finding]:
@@ -47,6 +50,19 @@ def compare_trials(tunings: Sequence[tuple[Sequence[Tuned], Mapping[str, int]]])
             words = f"unequal numbers of trials: it had {count}, and {favoured} had {most}; tune it with trials={most}"
             findings.append(Finding("trials", label, words))
     return findings
+
+
+def compare_spaces(spaces: InnerSpaces) -> Iterator[Finding]:
+    """Yield a finding for each contender whose inner optimizer had less freedom than the same one of a rival."""
+    for label in spaces:
+        narrower: dict[str, list[str]] = {}
+        for rival, inner in product(spaces, spaces[label]):
+            own, of_rival = spaces[label][inner], spaces[rival].get(inner, {})
+            if keys := [key for key in of_rival if own.get(key) not in ("", of_rival[key])]:
+                narrower.setdefault(rival, keys)
+        for rival, keys in list(narrower.items())[:1]:
+            fact = f"unequal search spaces: {rival} could try other values of {listed(keys)}"
+            yield Finding("spaces", label, f"{fact}; give all methods the same values, or none")
 
 
 def audit_evidence(searches: Sequence[Tuned], goal: Goal) -> Iterator[Finding]:

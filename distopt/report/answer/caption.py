@@ -8,7 +8,7 @@ from distopt.analysis.comparison.experiment import describe_experiment, describe
 from distopt.analysis.standings import Ranking
 from distopt.errors import listed
 from distopt.report.answer.table import FAILED
-from distopt.report.answer.wording import name_count, name_measure, name_shared_metric
+from distopt.report.answer.wording import join_names, name_count, name_measure, name_shared_metric
 from distopt.report.labels import Names
 
 
@@ -28,13 +28,28 @@ def summarize_method(ranking: Ranking, names: Names, notes: Sequence[str] = ()) 
     """Return the line below a screen's title: the shared conditions, the statistics, and the choice of settings."""
     parts = [_describe_conditions(ranking, names), _describe_statistics(ranking)]
     selections = [place.entry.selection for place in ranking.places]
-    if trials := [selection.tried for selection in selections if selection.searches and selection.tried]:
-        parts.append(f"after {name_count(trials, 'trial')}")
+    if trials := _count_trials(ranking, names):
+        parts.append(f"after {trials}")
     elif any(selection.tried > 1 for selection in selections):
         parts.append(f"each the best of {name_count((selection.tried for selection in selections), 'setting')}")
     if any(place.entry.has_failed for place in ranking.places):
         parts.append(f"{FAILED} unstable or failed runs")
     return "; ".join(filter(None, [*parts, *notes]))
+
+
+def _count_trials(ranking: Ranking, names: Names) -> str:
+    """Return the trials of each search, as in `30 trials`, or `30 trials for ADAG and 31 to 60 for DiLoCo`."""
+    counts: dict[str, list[int]] = {}
+    for place in ranking.places:
+        if place.entry.selection.searches and place.entry.selection.tried:
+            counts.setdefault(names.name_in_sentence(place.name), []).append(place.entry.selection.tried)
+    methods: dict[str, list[str]] = {}
+    for name, own in counts.items():
+        methods.setdefault(name_count(own, "trial"), []).append(name)
+    if len(methods) < 2:
+        return "".join(methods)
+    first, *others = (f"{count} for {join_names(own, len(own))}" for count, own in methods.items())
+    return ", ".join([first, *(clause.replace(" trials for ", " for ", 1) for clause in others)])
 
 
 def write_caption(ranking: Ranking, names: Names, best_mark: str = "Bold") -> str:
@@ -97,7 +112,8 @@ def _describe_selection(ranking: Ranking, names: Names) -> Iterator[str]:
     swept = [place.entry.selection for place in ranking.places if not place.entry.selection.searches]
     has_tuned = len(swept) < len(ranking.places)
     if has_tuned:
-        yield f"The settings{' of tunings' if swept else ''} were chosen by distopt tune, and then run with other seeds"
+        chosen = " after ".join(filter(None, ["chosen by distopt tune", _count_trials(ranking, names)]))
+        yield f"The settings{' of tunings' if swept else ''} were {chosen}, and then run with other seeds"
     if keys := dict.fromkeys(key for selection in swept for key in selection.keys):
         count = name_count((selection.tried for selection in swept), "setting")
         titles = listed((names.labels.get(f"{key}=", key).removesuffix("=") for key in keys), 6)

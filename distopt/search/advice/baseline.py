@@ -84,7 +84,7 @@ def measure_baseline(
     budget = _count_budget(plan, ladders)
     window = max(1, int(lead.updates * lead.window) // RESOLUTION if lead else budget // UNGUIDED)
     window = min(window, max(1, budget // RESOLUTION))
-    contender = build_contender(method, lead, budget).with_worker_momentum()
+    contender = build_contender(method, lead, budget)
     require_runnable(plan.build(validate(contender.config(plan.goal.stop))))
     if lead and (rate := OmegaConf.select(method.config(lead.setting), RATE)) is not None:
         lead = lead._replace(setting=lead.setting.merge({RATE: rate}))  # also if the user has fixed it
@@ -133,7 +133,7 @@ def build_contender(method: Contender, lead: Rung | None, steps: int) -> Contend
         return contender
     inner = Overrides({"local": lead.inner})
     (variant,) = build_contenders(overrides.merge(inner), method.folder)
-    return contender._replace(variants=(variant._replace(overrides=contender.overrides, inner=inner),))
+    return contender.add_variant(variant, inner)
 
 
 def _remove_distribution(overrides: Overrides, folder: str | None) -> Overrides:

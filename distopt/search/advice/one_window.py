@@ -2,20 +2,19 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cache
-from itertools import takewhile
 from typing import NamedTuple
 
 from omegaconf import OmegaConf
 
 from distopt.analysis.tuning.tuned import Trial, ranked
 from distopt.config.spaces import Inclusion, Range, Space
-from distopt.schema.overrides import Overrides
+from distopt.schema.overrides import NO_OVERRIDES, Overrides
 from distopt.search.tuning.contenders import Contender
-from distopt.search.tuning.proposals import START, Proposal, Proposer
+from distopt.search.tuning.proposals import SECOND_START, START, Proposal, Proposer
 from distopt.search.tuning.refine import FIRST, RATE
 from distopt.search.tuning.search import Task
 from distopt.search.tuning.special import adopt_setting, reduced, simplifications
-from distopt.search.tuning.starts import STRIDE, WINDOW, Domain, find_nearest
+from distopt.search.tuning.starts import STRIDE, WINDOW, Domain, find_nearest, index_second_starts
 
 SPECIAL_CASE = "special case"
 
@@ -44,21 +43,36 @@ def count_most_trials(method: Contender, trials: int) -> int:
 
 
 def propose_settings(task: Task, starts: Starts, trials: Mapping[Overrides, Trial]) -> Iterator[Proposal]:
-    """Yield the settings of a window; the caller adds each one's trial to `trials`. Special cases cost no trials."""
+    """Yield the settings of a window; the caller adds each one's trial to `trials`.
+
+    Special cases and the second start cost no trials.
+    """
     method, domain = task.contender, _build_domain(task, starts)
     for relation, theirs in starts.simpler:  # first, so that their time prunes the other trials
         if method.accepts(setting := reduced(method, adopt_setting(domain.starts[0], theirs), relation)):
             yield Proposal(setting, SPECIAL_CASE)
     most = len(trials) + count_most_trials(method, task.settings.trials)
     proposer = Proposer(domain, task.goal, trials)
-
-    def is_affordable(proposal: Proposal) -> bool:
-        return proposal.origin == START or len(trials) < most
-
     stride = FIRST if starts.neighbour and starts.neighbour.has_reached else STRIDE
-    yield from takewhile(is_affordable, proposer.propose_nearby(stride, method.momenta))
+    for proposal in proposer.propose_nearby(stride, method.momenta):
+        most += proposal.origin == SECOND_START
+        if proposal.origin != START and len(trials) >= most:
+            break
+        yield proposal
     if task.settings.trials > 1:
         yield from _propose_special_cases(task, starts, trials)
+
+
+def propose_lent(task: Task, lent: Sequence[Overrides], trials: Mapping[Overrides, Trial]) -> Iterator[Proposal]:
+    """Yield the best setting with each of some inner settings: whole, and with its own learning rate and momentum."""
+    method = task.contender
+    for inner in lent:
+        best = ranked(trials.values(), task.goal)[0].setting
+        own = best.select(*method.space) if "local" not in best else NO_OVERRIDES
+        permitted = method.select_permitted(inner)
+        for setting in (own.merge(permitted), permitted.merge(own)):
+            if method.accepts(setting := best.without("local").merge(setting).sort()):
+                yield Proposal(setting, "from a challenger")
 
 
 def _build_domain(task: Task, starts: Starts) -> Domain:
@@ -68,7 +82,8 @@ def _build_domain(task: Task, starts: Starts) -> Domain:
     defaults = [_read_defaults(variant, starts).merge(length).sort() for variant in variants]
     firsts = [_select_general(task, neighbour.best, neighbour.trials).merge(length).sort()] if neighbour else defaults
     spaces = {variant.inner.get("local"): select_searched(variant, variant.space) for variant in variants}
-    return Domain(defaults, firsts, spaces, cache(method.accepts), method.given)
+    second_starts = {} if neighbour or task.settings.trials == 1 else index_second_starts(method)
+    return Domain(defaults, firsts, spaces, cache(method.accepts), method.given, second_starts=second_starts)
 
 
 def _propose_special_cases(task: Task, starts: Starts, trials: Mapping[Overrides, Trial]) -> Iterator[Proposal]:
@@ -96,6 +111,7 @@ def select_searched(method: Contender, space: Space) -> Space:
     rate = {} if RATE in method.overrides else _select_rate(space)
     named = method.given | method.momenta
     keys = [key for key in space if (key in named or key.startswith("optimizer.")) and key != WINDOW]
+    keys.sort(key=lambda key: key not in method.momenta)
     return {**rate, **{key: space[key] for key in keys}}
 
 

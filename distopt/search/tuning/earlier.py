@@ -6,6 +6,7 @@ from pathlib import Path
 from optuna.storages import BaseStorage
 from optuna.trial import FrozenTrial
 
+from distopt.compat.spaces import FORMER_SPACES, FormerSpaces
 from distopt.config.spaces import Space
 from distopt.schema.overrides import Overrides
 from distopt.schema.run import RELEASE
@@ -42,6 +43,17 @@ def earlier_space(contender: Contender, storage: BaseStorage, sampler: str, goal
     return None
 
 
+def restore_spaces(contender: Contender, former: FormerSpaces) -> Contender:
+    """Return a contender as an earlier release searched it."""
+    contender = contender.limit_momenta(at_server=former.server_momentum, at_workers=False)
+    optimizer, space = contender.config().optimizer.name, dict(contender.space)
+    for key in space.keys() - contender.given:
+        space[key] = former.ranges.get((optimizer, key, space[key]), space[key])
+        if key == former.unsearched.get(optimizer):
+            del space[key]
+    return contender._replace(space=space, variants=tuple(restore_spaces(each, former) for each in contender.variants))
+
+
 class EarlierSearch:
     """What the releases from 0.3 on left of one repetition in the journal of a folder."""
 
@@ -53,9 +65,13 @@ class EarlierSearch:
         earlier = (study for study in studies if study.user_attrs.get(RELEASED) != RELEASE)
         self._earlier = {study.study_name for study in earlier if FORMAT in study.user_attrs}
 
-    def has(self, contender: Contender) -> bool:
-        """Return whether a contender was searched with this space."""
-        return self._find_study(contender, str(self._settings.sampler)) is not None
+    def find_former(self, contender: Contender) -> Contender | None:
+        """Return a contender with the former spaces in which it was searched; None if it has no such search."""
+        for spaces in FORMER_SPACES if self._earlier else ():
+            former = restore_spaces(contender, spaces)
+            if self._find_study(former, str(self._settings.sampler)):
+                return former
+        return None
 
     def list_settings(self, contender: Contender) -> list[Overrides]:
         """Return the settings of a coordinate search in their order; today's stages would propose others."""

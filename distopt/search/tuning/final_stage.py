@@ -39,23 +39,23 @@ def add_seeds(contests: Sequence[Contest], extend: Extend) -> list[list[Tuned]]:
                     wanted[key] = max(wanted.get(key, 0), seeds_by_label.get(searches[key].label, 0))
         missing = {key: seeds - len(searches[key].reported) for key, seeds in wanted.items()}
         missing = {key: count for key, count in missing.items() if count > 0}
-        whole_runs = sum(max(map(_measure_run, searches[key].reported)) for key in missing)
+        whole_runs = sum(max(map(measure_run, searches[key].reported)) for key in missing)
         affordable = int(unspent // whole_runs) if whole_runs else 0  # even if no run holds the target
         if affordable <= 0:
             return [[searches[key] for key in keys] for keys in keys_by_contest]
         calls = [(tasks[key], searches[key], min(count, affordable)) for key, count in missing.items()]
         for key, extended in zip(missing, extend(calls), strict=True):
-            unspent -= sum(map(_measure_run, extended.added[len(searches[key].added) :]))
+            unspent -= sum(map(measure_run, extended.added[len(searches[key].added) :]))
             searches[key] = extended
 
 
-def _measure_run(score: Score) -> float:
+def measure_run(score: Score) -> float:
     """Return the samples that a run drew; for a function without data, its seconds."""
     return score.samples or (0.0 if math.isnan(score.time_s) else score.time_s)
 
 
 def _measure_search(tuned: Tuned) -> float:
-    return tuned.samples or sum(_measure_run(score) for trial in tuned.trials for score in trial.scores)
+    return tuned.samples or sum(measure_run(score) for trial in tuned.trials for score in trial.scores)
 
 
 def _identify(task: Task, tuned: Tuned) -> Hashable:

@@ -11,16 +11,17 @@ from typing import Any, NamedTuple
 
 from omegaconf import OmegaConf
 
+from distopt.config.request import read_value
 from distopt.config.spaces import Choices, Range, Space
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import Contender
+from distopt.search.tuning.refine import INFINITE
 from distopt.search.tuning.special import reduced, simplifications
 from distopt.settings import number, shown
 
 WINDOW = "optimizer.window"
 FEW = 10  # workers, for which defaults and declared ranges are meant
 STRIDE = 4.0  # factor between the learning rates of a bracket
-INFINITE = 1e30
 
 
 class Domain(NamedTuple):
@@ -32,32 +33,52 @@ class Domain(NamedTuple):
     accepts: Callable[[Overrides], bool]  # whether a run could have a setting
     given: frozenset[str] = frozenset()  # the keys whose space the user gave
     special: frozenset[tuple[str, str]] = frozenset()  # the keys and values that make the method a special case
-    pilot: Overrides | None = None  # with many workers: the setting that finds a learning rate and a window first
+    pilot: Overrides | None = None  # the setting that finds a learning rate and a window first
     server_momenta: frozenset[str] = frozenset()  # of a method whose window multiplies its batch
+    second_starts: Mapping[str | None, Overrides] = {}  # like `spaces`: the second setting of each inner optimizer
+    is_asynchronous: bool = False
 
     def select_space(self, setting: Overrides) -> Space:
-        """Return the hyperparameters of a setting that can move; a number that stands for infinity cannot."""
+        """Return the hyperparameters of a setting that can move."""
         space = self.spaces.get(setting.get("local"), self.spaces[None])
-        return {
-            key: dimension
-            for key, dimension in space.items()
-            if key in setting and not (isinstance(dimension, Range) and float(setting[key]) >= INFINITE)
-        }
+        return {key: dimension for key, dimension in space.items() if key in setting}
+
+    def find_defaults(self, setting: Overrides) -> Overrides:
+        """Return the defaults that have a setting's inner optimizer."""
+        return next(each for each in self.defaults if each.get("local") == setting.get("local"))
+
+    def vary_inner(self, setting: Overrides) -> Overrides:
+        """Return a setting with the second start of its inner optimizer, if that is valid."""
+        varied = setting.merge(self.second_starts.get(setting.get("local"), {})).sort()
+        return varied if varied == setting or self.accepts(varied) else setting
 
 
 def build_domain(contender: Contender) -> Domain:
-    """Return a contender's domain. With many workers its defaults may not suit, so a special case is the pilot."""
+    """Return a contender's domain."""
     variants = (contender, *contender.variants)
     defaults = [_read_defaults(variant) for variant in variants]
     starts = list(map(_lengthen_window, variants, defaults))
-    pilot = None
-    if _compute_growth(contender) > 1:
-        simpler = [reduced(contender, starts[0], relation) for relation in simplifications(contender)]
-        pilot = next(filter(contender.accepts, simpler), starts[0])
+    pilot = _choose_pilot(contender, starts[0])
     spaces = {variant.inner.get("local"): widen_windows(variant) for variant in variants}
     special = frozenset(pair for relation in contender.includes for pair in relation.set.items())
-    momenta = frozenset(key for variant in variants for key in variant.at_server)
-    return Domain(defaults, starts, spaces, cache(contender.accepts), contender.given, special, pilot, momenta)
+    momenta = contender.momenta if contender.steps_at_server else frozenset()
+    domain = Domain(defaults, starts, spaces, cache(contender.accepts), contender.given, special, pilot, momenta)
+    return domain._replace(second_starts=index_second_starts(contender), is_asynchronous=contender.is_asynchronous)
+
+
+def _choose_pilot(contender: Contender, start: Overrides) -> Overrides | None:
+    """Return a special case, if the defaults may not suit so many workers, or if no stride reaches it from them."""
+    has_many_workers = _compute_growth(contender) > 1
+    for relation in simplifications(contender):
+        is_limit = any(read_value(key, value) == INFINITE for key, value in relation.set.items())
+        if (has_many_workers or is_limit) and contender.accepts(pilot := reduced(contender, start, relation)):
+            return pilot
+    return start if has_many_workers else None
+
+
+def index_second_starts(contender: Contender) -> dict[str | None, Overrides]:
+    """Return the `second_starts` of a contender's domain."""
+    return {variant.inner.get("local"): variant.second_start for variant in (contender, *contender.variants)}
 
 
 def find_nearest(dimension: Range | Choices, default: Any) -> str:

@@ -20,7 +20,7 @@ from tests.search.tuning.made_up import TIME
 def search(bowl, tmp_path, monkeypatch):
     """Return the arguments of each window's search, given the updates that windows need; the others are pruned."""
 
-    def run(optimizer, updates, baselines=()):
+    def run(optimizer, updates, baselines=(), challengers=()):
         calls = []
 
         def climb(task, window, known, bounds, *_):
@@ -33,7 +33,7 @@ def search(bowl, tmp_path, monkeypatch):
         monkeypatch.setattr(protocol, "_collect_results", lambda *_: ([], 0))
         bowl.write_text(bowl.read_text().replace("[1, 8]", "[1, 4, 16, 64, 256]"))
         method, output = Overrides({"optimizer": optimizer}), Overrides({"output": str(tmp_path)})
-        entry = protocol.enter_method(read_benchmark(bowl), "bowl", method, output)
+        entry = protocol.enter_method(read_benchmark(bowl), "bowl", method, output, None, challengers)
         protocol.search_method(entry, 0, [make(entry.problem) for make in baselines], [], Console(quiet=True))
         return calls
 
@@ -52,6 +52,13 @@ def search(bowl, tmp_path, monkeypatch):
 )
 def test_windows_are_searched_while_they_may_gain(search, optimizer, updates, order):
     assert [window for window, *_ in search(optimizer, updates)] == order
+
+
+def test_a_challenger_lends_its_inner_settings_to_the_nearest_windows(search):
+    challenger = Attempt(8, 0, "scored", "optimizer.window=8 local.clip_norm=2", "sgd")
+    calls = search("averaging", {256: 12}, challengers=[challenger, challenger])
+    lent = {window: list(map(str, known.lent)) for window, _, known, _ in calls if known.lent}
+    assert lent == {4: ["local.clip_norm=2"], 16: ["local.clip_norm=2"]}
 
 
 def test_a_search_starts_from_one_worker_and_its_special_case(search):

@@ -124,6 +124,36 @@ def test_a_challenger_is_marked_where_it_counts_and_a_caveat_says_if_it_is_a_riv
     assert "†" not in render_page(None)
 
 
+@pytest.mark.parametrize(("pace", "expected"), [(1, "faster"), (6, "undecided"), (12, "undecided"), (24, "slower")])
+def test_faster_needs_a_win_over_challengers_and_slower_a_loss_without_them(request_of_toy, pace, expected):
+    result = make_result(2, [3, 3], (100, 200, 400))
+    challenger = {"attempts": [Attempt(2, 0, "scored", result.setting, "adam")]}
+    baselines = [each._replace(results=[*each.results, result], **challenger) for each in BASELINES[2:4]]
+    rows, _ = judge(request_of_toy, make_method("mine", [2, pace]), baselines=[*BASELINES[:2], *baselines])
+    assert rows["verdict"].tolist() == ["undecided", expected]
+
+
+def test_no_copy_of_a_packaged_baseline_is_faster_or_slower_than_its_original():
+    request = read_request([])
+    baselines = schedule.read_baselines(request)
+    (grid,) = answer.list_grids(request, baselines)
+    for label in dict.fromkeys(searched.optimizer for searched in baselines):
+        original = [searched for searched in baselines if searched.optimizer == label]
+        for searches in (original, [searched.drop_challengers() for searched in original]):
+            judgement = verdict.judge_method([each._replace(optimizer="copy") for each in searches], original, grid)
+            assert set(map(judgement.decide_class, judgement.by_class)) == {"undecided"}, label
+
+
+def test_a_method_may_set_and_gets_to_try_what_a_challenger_has(bowl):
+    bowl.write_text(bowl.read_text().replace(" local=sgd local.on_pull=keep", ""))
+    challengers = [Attempt(2, 0, "scored", "optimizer.window=2 local.b2=0.9", "adam")]
+    entries = [
+        protocol.enter_method(read_benchmark(bowl), "bowl", Overrides.parse(method), Overrides(), None, challengers)
+        for method in ("optimizer=agn local.b2=0.95", "optimizer=agn local.eps=0.1")
+    ]
+    assert [(bool(entry.comparable_inners), len(entry.lent)) for entry in entries] == [(True, 1), (False, 0)]
+
+
 def test_a_line_names_the_inner_optimizer_and_the_most_frequent_setting(request_of_toy):
     trained = make_result(4, [1, None], [100])._replace(setting="optimizer.window=4 cluster=wan cluster.step.cv=0")
     results = trained, make_result(8, [9, 2], [100])._replace(setting="optimizer.window=8 local=sgd")

@@ -45,11 +45,16 @@ def test_the_users_space_counts_with_any_code(tmp_path, before, after):
 
 
 @pytest.mark.parametrize(
-    ("optimizer", "key", "former_low"), [("adag", "optimizer.gamma", 1e-5), ("fedbuff", "optimizer.learning_rate", 0.1)]
+    ("optimizer", "key", "ends"),
+    [
+        ("adag", "optimizer.gamma", (1e-5, 1e-3)),
+        ("adag", "optimizer.gamma", (1e-7, 1e-3)),
+        ("fedbuff", "optimizer.learning_rate", (0.1, 4.0)),
+    ],
 )
-def test_the_hashes_of_a_space_that_was_widened_still_match(tmp_path, optimizer, key, former_low):
+def test_the_hashes_of_a_space_that_was_widened_still_match(tmp_path, optimizer, key, ends):
     today = plan_workload(tmp_path, f"{optimizer} local=sgd")
     (contender,) = today.contenders
-    former_space = {**contender.space, key: contender.space[key]._replace(low=former_low)}
+    former_space = {**contender.space, key: Range(*ends, log=True)}
     former = today._replace(contenders=[contender._replace(space=former_space)])
     assert set(compute_marks(former)["asked"]) < set(compute_marks(today)["asked"])

@@ -44,7 +44,7 @@ def test_a_study_ends_with_an_answer_and_goes_on_where_it_stopped(
     ]
     page = (output / "study.md").read_text(encoding="utf-8")
     assert page.startswith("# Who is first?")
-    assert "- A test of the order needs 6 final runs" in page
+    assert "- A verdict needs 6 final runs" in page
     rows = pd.read_csv(output / "workloads.csv")
     assert sorted(rows["optimizer"]) == ["agn local.learning_rate=0.01", "synchronous"]
     assert rows["target"].tolist() == [5, 5]

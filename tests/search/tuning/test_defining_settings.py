@@ -4,12 +4,14 @@ from types import SimpleNamespace
 
 import pytest
 
+from distopt.compat.spaces import FORMER_SPACES
 from distopt.config.spaces import Range
 from distopt.report.labels import Names
 from distopt.report.page.answers import list_unsearched
 from distopt.schema.choices import descriptions, packaged, read_unsearched
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import build_contenders
+from distopt.search.tuning.earlier import restore_spaces
 from distopt.search.tuning.starts import build_domain
 from distopt.settings import flat
 from scripts.references.config_files import read_config_file
@@ -42,7 +44,8 @@ def test_ranges_follow_the_workers(overrides, key, space, first):
     contender = build(overrides)
     assert contender.space[f"optimizer.{key}"] == space
     assert build_domain(contender).defaults[0][f"optimizer.{key}"] == first
-    assert contender.space.keys() - contender.without_added_spaces().space.keys() == {f"optimizer.{key}"}
+    searched = [f"optimizer.{key}" in restore_spaces(contender, former).space for former in FORMER_SPACES[:2]]
+    assert searched == [True, False], "in 0.10 and 0.9"
 
 
 def test_the_report_lists_what_no_trial_moved():

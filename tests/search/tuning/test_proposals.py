@@ -21,17 +21,19 @@ WINDOWS = f"{WINDOW}=4,32,1,16,2,8"
 
 
 @cache
-def domain_of(overrides):
+def domain_of(overrides, *, is_whole=False):
+    """Unless it is whole, it lacks a second start, and the momentum at the workers."""
     (contender,) = build_contenders(Overrides.parse(f"launcher=sim {overrides}"))
+    contender = contender if is_whole else contender.limit_momenta(at_server=True, at_workers=False)
     return build_domain(contender)._replace(
         accepts=lambda setting: int(setting.get(WINDOW, 1)) >= 1 and float(setting.get(MOMENTUM, 0)) < 1
     )
 
 
-def search(overrides, seconds, trials=30, restarts=1, seed=0, **changes):
+def search(overrides, seconds, trials=30, restarts=1, seed=0, *, is_whole=False, **changes):
     """Return the origin of each setting, in the order of the trials. An infinite time is a divergence."""
     made, origins = {}, {}
-    domain = domain_of(overrides)._replace(**changes)
+    domain = domain_of(overrides, is_whole=is_whole)._replace(**changes)
     for setting, origin in islice(Proposer(domain, TIME, made).propose(restarts, seed), trials):
         assert setting not in made
         value = seconds(setting)
@@ -74,7 +76,7 @@ def test_the_nearest_value_stands_for_a_default(dimension, default, nearest):
 
 
 def test_listed_numbers_are_ordered():
-    origins = search(f"optimizer=agn {WINDOWS}", lambda setting: 1 + distance(setting, 1, 0.001))
+    origins = search(f"optimizer=agn {WINDOWS}", lambda s: 1 + distance(s, 1, 0.001), is_asynchronous=False)
     windows = [setting[WINDOW] for setting in select(origins, "defaults", "bracket", "stride")]
     assert list(dict.fromkeys(windows)) == ["8", "2", "1"]
     assert {setting[WINDOW] for setting in select(origins, "refined")[:5]} <= {"1", "2"}
@@ -134,7 +136,7 @@ def test_the_other_inner_optimizer_is_tuned_although_its_bracket_ranks_last(rest
 
 
 def test_the_rate_is_bracketed_at_a_window_that_follows_the_workers():
-    default, *settings = origins = search("optimizer=agn workers=64", far)
+    default, *settings = origins = search("optimizer=agn workers=64", far, 45)
     assert default == {WINDOW: "10", RATE: "0.001"}
     assert rates(settings[:5]) == [0.001, 0.004, 0.016, 0.064, 0.256]
     assert {setting[WINDOW] for setting in settings[:5]} == {"64"}
@@ -142,7 +144,7 @@ def test_the_rate_is_bracketed_at_a_window_that_follows_the_workers():
     assert len(sampled) == 4
     assert all(0.016 <= rate <= 0.256 for rate in rates(sampled))
     assert max(int(setting[WINDOW]) for setting in sampled) > 50
-    assert select(search("optimizer=agn workers=64", far, seed=1), "sampled") != sampled
+    assert select(search("optimizer=agn workers=64", far, 45, seed=1), "sampled") != sampled
 
 
 @pytest.mark.parametrize("optimizer", ["diloco", "adag", "agn"])
@@ -188,3 +190,51 @@ def test_a_window_that_multiplies_the_batch_moves_with_rate_and_momentum():
     origins = search("optimizer=synchronous", lambda setting: 1 + distance(setting, 1, 0.016))
     first = next(setting for setting in select(origins, "stride") if setting[WINDOW] != "1")
     assert dict(first) == {WINDOW: "4", RATE: "0.032", "local.b1": f"{0.9**4:.3g}"}
+
+
+@pytest.mark.parametrize("workers", [4, 32])
+@pytest.mark.parametrize("factor", [0.5, 2])
+def test_the_first_trial_has_the_defaults_and_the_better_start_is_kept(workers, factor):
+    def seconds(setting):
+        momentum = abs(float(setting["local.b1"]) - (0.45 if factor < 1 else 0.92))
+        return (1 + distance(setting, 20, 0.004) + momentum) * factor ** ("local.clip_norm" in setting)
+
+    first, second, *_ = origins = search(f"optimizer=diloco workers={workers}", seconds, 40, is_whole=True)
+    assert (first["local.b1"], second["local.b1"], second["local.b2"]) == ("0.9", "0.45", "0.98")
+    assert first.keys().isdisjoint({"local.b2", "local.clip_norm"})
+    best = min(origins, key=seconds)
+    assert ("local.clip_norm" in best, float(best["local.b1"]) < 0.6) == (factor < 1, factor < 1)
+
+
+@pytest.mark.parametrize(("optimizer", "is_found"), [("agn", True), ("averaging local=adam", False)])
+def test_an_asynchronous_method_tries_the_shortest_window_with_lower_rates(optimizer, is_found):
+    def seconds(setting):
+        return 1 + distance(setting, 1, 0.0025) if setting[WINDOW] == "1" else 3 + distance(setting, 10, 0.016)
+
+    assert (min(map(seconds, search(f"optimizer={optimizer}", seconds, trials=10))) < 1.1) == is_found
+
+
+def test_with_staleness_a_shorter_window_may_take_a_lower_rate():
+    def seconds(setting):
+        window = int(setting[WINDOW])
+        return inf if window == 1 else window**0.1 * (1 + 9 * abs(log2(float(setting[RATE]) / (0.0001 * window))))
+
+    origins = search(f"optimizer=agn {WINDOW}=1,2,10", seconds, trials=16, restarts=0)
+    assert 0.00025 in rates(each for each in select(origins, "stride") if each[WINDOW] == "2")
+
+
+@pytest.mark.parametrize("workers", [4, 32])
+def test_a_range_is_entered_from_its_special_case(workers):
+    def seconds(setting):
+        gamma = float(setting["optimizer.gamma"])
+        return (1 if 0.02 <= gamma <= 0.7 else 2 if gamma > 0.7 else 9) + distance(setting, 10, 0.001) / 99
+
+    assert min(map(seconds, search(f"optimizer=adag workers={workers}", seconds, trials=24))) < 1.1
+
+
+def test_a_search_goes_on_from_an_inner_optimizer_that_only_a_special_case_has_lent():
+    lent = Overrides.parse(f"{WINDOW}=4 local=sgd {RATE}=0.1")
+    made = {lent: Trial(lent, (score(1.0),))}
+    for setting, _ in islice(Proposer(domain_of("optimizer=agn", is_whole=True), TIME, made).propose(1, 0), 40):
+        made[setting] = Trial(setting, (score(2.0),))
+    assert sum("local" in setting for setting in made) > 1

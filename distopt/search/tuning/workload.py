@@ -1,20 +1,23 @@
 """The one description of a search that `tune`, `study` and `advise` share: methods, problem and goal."""
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 from distopt import plugins
 from distopt.analysis.goal import Goal
 from distopt.analysis.tuning.record import OWN, read_request, workload_of
-from distopt.config import contents, request, validate
+from distopt.config import contents, located, request, validate
 from distopt.errors import ConfigError, DistoptError
 from distopt.runner.contents import hash_inputs
+from distopt.runner.preparation import check
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
 from distopt.search.tuning.conditions import Conditions
 from distopt.search.tuning.contenders import Contender, build_contenders
 from distopt.search.tuning.protocol import goal_of
 from distopt.search.tuning.settings import Settings
+from distopt.training import building
 from distopt.training.plan.loading import reusing
 
 
@@ -89,10 +92,25 @@ def build_workload(
         if len(remaining.accepted) in (0, len(entrants.accepted)):
             raise
         return build_workload(remaining, settings, name, overrides)
-    contenders = entrants.contenders
+    contenders = list(map(_limit_second_start, entrants.contenders))
     config, shared = validate(contenders[0].config()), _collect_shared(contenders)
     described = shared, Path(config["output"]), hash_inputs(config), read_request(config)
     return Workload(name, overrides, contenders, settings, goal, entrants.unfit, *described)
+
+
+def _limit_second_start(contender: Contender) -> Contender:
+    """Return a contender without the values of a second start that it refuses, as a sharded server does clipping."""
+
+    def can_run(setting: Overrides) -> bool:
+        with suppress(DistoptError):
+            check([building.build(located(validate(contender.config(setting, {"held_out": None}))))])
+            return True
+        return False
+
+    start = contender.second_start
+    if start and not can_run(start):
+        start = start.filter(lambda key: can_run(contender.second_start.select(key)))
+    return contender._replace(second_start=start, variants=tuple(map(_limit_second_start, contender.variants)))
 
 
 def _drop_unfit(entrants: Entrants, settings: Settings) -> Entrants:

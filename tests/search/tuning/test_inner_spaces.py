@@ -13,6 +13,8 @@ from distopt.schema.choices import descriptions, packaged
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import build_contenders
 from distopt.search.tuning.earlier import restore_spaces
+from distopt.search.tuning.settings import Settings
+from distopt.search.tuning.workload import build_workload, enter_methods
 
 ADAM = {"local.b1": "0.45", "local.b2": "0.98", "local.clip_norm": "0.5"}
 BOWL = "launcher=sim model=quadratic dataset=none epochs=null steps=200 workers=1 local=adam target=1e-4 within=2"
@@ -93,6 +95,13 @@ def test_a_file_can_change_them(tmp_path, declaration, space, start):
 def test_a_wrong_declaration_is_refused(tmp_path, declaration, message):
     with pytest.raises(ConfigError, match=message):
         build("optimizer=synchronous local=mine", write_inner(tmp_path, f"tune: {{{declaration}}}"))
+
+
+def test_a_second_start_lacks_what_a_method_refuses():
+    shared = Overrides.parse("launcher=sim model=logistic")
+    methods = {name: Overrides({"optimizer": name}) for name in ("agn", "sandblaster")}
+    workload = build_workload(enter_methods(shared, methods, None), Settings())
+    assert [sorted(ADAM.keys() - each.second_start.keys()) for each in workload.contenders] == [[], ["local.clip_norm"]]
 
 
 def test_an_earlier_search_keeps_its_space():

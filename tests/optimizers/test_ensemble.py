@@ -88,5 +88,5 @@ def test_a_member_that_is_not_finite_is_not_kept() -> None:
     center = array(1, 2)
     commits = Commits(jnp.array([0, 2]), jnp.zeros(2, jnp.int32), array([3, jnp.nan], [5, 6]), jnp.stack([center] * 2))
     update = rule.update(commits, rule.init(center, 3), center)
-    equal(update.state, [1, 2], [1, 2], [5, 6])
+    equal(update.state.rows, [1, 2], [1, 2], [5, 6])
     equal(update.center, 1, 2)

@@ -81,7 +81,7 @@ def _audit_rivals(label: str, duels: pd.DataFrame, rows: pd.DataFrame) -> Iterat
     challengers = rows.loc[rows["challenger"], KEYS].rename(columns={"optimizer": "best_baseline"})
     if count := len(duels.merge(challengers)):
         fact = f"in {count} of {len(duels)} conditions, its rival has a setting from a wider search than its own"
-        yield Finding("trials", label, f"{fact}, so its gain may be understated, and does not make it slower")
+        yield Finding("trials", label, f"{fact}, so its gain may be understated; slower needs a loss without it too")
 
 
 def _audit_order(workload: str, rows: pd.DataFrame) -> Iterator[Finding]:

@@ -10,7 +10,7 @@ from distopt.runs.results import load_all
 from distopt.schema.overrides import Overrides
 from distopt.search.tune import tune
 from distopt.search.tuning.contenders import build_contenders
-from distopt.search.tuning.economy import plan_economy
+from distopt.search.tuning.economy import Economy, plan_economy
 from tests.search.tuning.made_up import FINAL, TIME
 
 SMALL = "launcher=sim optimizer=agn model=logistic workers=2 steps=10"
@@ -53,3 +53,9 @@ def test_workloads_share_an_executor_unless_they_need_other_processes():
         assert first.stopped
         assert not executors.provide(Resources(2), simulated).stopped
         assert executors.provide(Resources(3), simulated).slots == 3
+
+
+def test_trials_and_final_runs_that_share_programs_evaluate_the_same_models():
+    average, engine = Overrides({"evaluate.average": "polynomial"}), Overrides({"launcher.share_programs": True})
+    assert Economy(engine).add_average(average) == Economy(engine.merge(average))
+    assert Economy().add_average(average) == Economy(of_finals=average)

@@ -42,7 +42,7 @@ def test_every_file_declares_a_space_around_its_defaults(path: Path) -> None:
 @pytest.mark.parametrize(
     ("own", "expected"),
     [
-        ("", {"window": "tag(log,interval(1,50))", "gamma": "tag(log,interval(1e-7,1e-3))"}),
+        ("", {"window": "tag(log,interval(1,50))", "gamma": "tag(log,interval(1e-7,1.0))"}),
         ("tune: {window: [5, 10], gamma: null}", {"window": "choice(5,10)"}),
         ("# @tune window=interval(2,4)", {"window": "interval(2,4)"}),
     ],

@@ -12,8 +12,8 @@ from tests.suite.required import IN_CORE, IN_QUICK
 
 QUICK, CORE, REPETITIONS = "quick", "core", "repetitions"
 SHARDS = tuple(f"shard-{number}" for number in range(1, 9))
-QUICK_CASE_S = 0.2  # a cheaper case is quick
-CORE_CASE_S = 0.8  # a cheaper case runs in every CI run
+QUICK_CASE_S = 0.18  # a cheaper case is quick
+CORE_CASE_S = 0.72  # a cheaper case runs in every CI run
 BUDGET_MINUTES = {QUICK: 7.5, CORE: 28, **dict.fromkeys(SHARDS, 27)}  # of processor time
 PYTORCH = "tests/pytorch/"  # needs an extra that `make test` does not install
 

@@ -22,7 +22,7 @@ def make_expensive_cases():
     ("case", "tier"),
     [
         (Case("tests/test_a.py::test", 0.01), "quick"),
-        (Case("tests/test_a.py::test", 0.79), "core"),
+        (Case("tests/test_a.py::test", 0.5), "core"),
         (Case("tests/test_a.py::test", 5.0), "shard"),
         (Case("tests/test_a.py::test", None), "quick"),
         (Case("tests/test_a.py::test", None, on_ray=True), "core"),

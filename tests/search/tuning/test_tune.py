@@ -86,7 +86,7 @@ def test_the_protocol_gives_equal_time_leaves_the_range_and_tries_special_cases(
 
 
 def test_a_trial_that_is_pruned_in_its_first_seed_gets_no_other(capsys, tmp_path):
-    timed(capsys, tmp_path, "optimizer=downpour", "stop.seconds=2", "trials=12", "seeds=3")
+    timed(capsys, tmp_path, "optimizer=downpour", "local.clip_norm=null", "stop.seconds=2", "trials=12", "seeds=3")
     trials = {}
     for run in results.load_all([tmp_path])[0]:
         if run.config["stop"]["deadline"]:

@@ -19,7 +19,8 @@ from tests.search.tuning.made_up import FINAL, TIME, score, search
 #: Gradient descent is stable up to the rate 2 / 10. Above it, the steep coordinate takes some time to grow.
 VALLEY = (
     "launcher=sim launcher.width=1 dataset=none model=quadratic model.start=[1,1e-12] model.curvatures=[1,10] "
-    "local=sgd workers=2 steps=48 optimizer=synchronous optimizer.window=1 target=0.02 seeds=1 final_seeds=1"
+    "local=sgd local.clip_norm=null workers=2 steps=48 optimizer=synchronous optimizer.window=1 "
+    "target=0.02 seeds=1 final_seeds=1"
 )
 EARLY = [2.0, 0.4, 0.3, 0.3, 0.3]  # at the target from the second evaluation, and for more than 1.5 times as long
 

@@ -81,6 +81,10 @@ class Metric(NamedTuple):
         """The factor that turns a value into a cost, of which less is better."""
         return 1 if self.better == "lower" else -1
 
+    def add_prefix(self, prefix: str) -> "Metric":
+        """Return the same metric of another model, or on other samples; see `EVALUATED`."""
+        return self._replace(name=f"{prefix}{self.name}")
+
 
 ACCURACY, LOSS = Metric("accuracy", "higher"), Metric("loss")
 SUBOPTIMALITY = Metric("suboptimality", format=".3e", vanishes=True)
@@ -97,6 +101,25 @@ CLIENTS = "clients.csv"
 """The file in a run's folder with the metrics of the final model on each client."""
 MEAN_REPLICA, WORST_REPLICA = "mean_replica_", "worst_replica_"
 """Before the name of a metric: its mean and its worst value over the parameters of single workers without a server."""
+REPLICAS, BEST_MEMBER = (MEAN_REPLICA, WORST_REPLICA), "best_member_"
+EVALUATED = {
+    AVERAGE: "the weights averaged over training",
+    CLIENT_MEAN: "the global model on each client's data, averaged over clients",
+    WORST_TENTH: "the global model on the worst tenth of the clients",
+    MEAN_REPLICA: "each worker's own model, averaged over workers",
+    WORST_REPLICA: "the worst of the workers' own models",
+    BEST_MEMBER: "the ensemble's best member",
+}
+"""What is evaluated, by the prefix of a metric."""
+CENTER_NORM, PENALTY, DISAGREEMENT = Metric("center_norm"), Metric("penalty"), Metric(CONSENSUS, format=".3e")
+"""The metrics of the parameters alone."""
+
+
+def split_prefix(metric: str) -> tuple[str, str]:
+    """Return a metric's prefix in `EVALUATED`, which may be empty, and the rest of its name."""
+    prefix = next(filter(metric.startswith, EVALUATED), "")
+    return prefix, metric.removeprefix(prefix)
+
 
 COLUMNS: dict[str, tuple[str, ...]] = {
     "commits": (

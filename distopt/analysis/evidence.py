@@ -42,6 +42,7 @@ class Setback(Enum):
     MISSED = auto()
     DIVERGED = auto()
     NO_RESULT = auto()
+    SILENT = auto()  # the cost is bytes, and it sends none
 
 
 class Estimate(NamedTuple):
@@ -71,7 +72,7 @@ class Estimate(NamedTuple):
 
 
 class Times(NamedTuple):
-    """The seconds to a target on one workload. Intervals are over searches, or over the seeds of an only one."""
+    """The seconds, or another cost, to a target on one workload. Intervals are over searches, or else seeds."""
 
     by_search: Sequence[BySeed]  # empty for a search that chose no setting, which misses with every seed
     luck: float = LUCK

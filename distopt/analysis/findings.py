@@ -43,6 +43,9 @@ KINDS = {
     "unhealthy": Kind(Effect.INFORMS, "some runs diverged, were unstable or learnt nothing"),
     **{label: Kind(Effect.VOIDS, check.summary) for label, check in CHECKS.items() if check.voids_ranking},
     "lost": Kind(Effect.INFORMS),
+    "replicas": Kind(Effect.OBJECTS, names_methods=True),
+    "bytes": Kind(Effect.INFORMS, names_methods=True),
+    "updates": Kind(Effect.INFORMS, names_methods=True),
     "averaged": Kind(Effect.OBJECTS, names_methods=True),
     "target": Kind(Effect.INFORMS, names_methods=True),
     "presets": Kind(Effect.VOIDS, names_methods=True),
@@ -53,6 +56,7 @@ KINDS = {
     "spaces": Kind(Effect.OBJECTS, names_methods=True),
     "budgets": Kind(Effect.INFORMS),
     "settings": Kind(Effect.INFORMS, names_methods=True),
+    "targets": Kind(Effect.INFORMS),
     "left_out": Kind(Effect.INFORMS),  # of advice
     "goal": Kind(Effect.VOIDS),
     "gain": Kind(Effect.INFORMS),  # of advice
@@ -66,11 +70,11 @@ KINDS = {
     "improving": Kind(Effect.INFORMS),
     **{label: Kind(Effect.INFORMS, check.summary) for label, check in CHECKS.items() if not check.voids_ranking},
     "round_robin": Kind(Effect.INFORMS),
-    "shift": Kind(Effect.OBJECTS, "the final runs differ more than twofold in time from the trials that chose them"),
+    "shift": Kind(Effect.OBJECTS, "the final runs differ more than twofold in cost from the trials that chose them"),
     "special": Kind(Effect.OBJECTS, "the search lost to a special case of the method", names_methods=True),
     "repeats": Kind(Effect.UNDERSTATES, "the searches disagree"),
     "edge": Kind(Effect.UNDERSTATES, EDGE),
-    "late": Kind(Effect.INFORMS, "the budget ends soon after the target, so the time may be too low"),
+    "late": Kind(Effect.INFORMS, "the budget ends soon after the target, so the result depends on it"),
     "rounds": Kind(Effect.OBJECTS, "the budget has fewer rounds than the method needs"),
     "relapse": Kind(Effect.INFORMS, "some final runs were unstable"),
     "failed": Kind(Effect.UNDERSTATES, "most trials failed or missed the target"),
@@ -82,7 +86,7 @@ KINDS = {
     "audit": Kind(Effect.OBJECTS),  # of release 0.3, which stored no kinds
     "note": Kind(Effect.INFORMS),  # a contender is absent, its search space is guessed, or the record is rebuilt
 }
-OF_REFEREE = ("averaged", "target")  # they hold only for the goal and the contenders of which they were found
+OF_REFEREE = ("averaged", "bytes", "target")  # they hold only for the goal and the contenders of which they were found
 
 
 def name_kind(finding: Finding) -> str:

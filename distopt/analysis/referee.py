@@ -1,7 +1,8 @@
-"""A referee's two questions, answered from the same runs: who leads at another target, and with averaged weights?"""
+"""A referee's questions, answered from the same runs: who leads at another target, by bytes, or with other weights?"""
 
 import math
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from pathlib import Path
 
 from distopt.analysis.easier import choose_targets, find_overtaker
@@ -11,9 +12,11 @@ from distopt.analysis.goal import Goal
 from distopt.analysis.standings import Place, Standings
 from distopt.analysis.tuning.record import Record
 from distopt.analysis.verdicts import Verdict
+from distopt.errors import ResultsError
 from distopt.metrics.convergence import curve
 from distopt.records import AVERAGE
 from distopt.runs.results import Run
+from distopt.schema.costs import TIME, Axis
 
 AVERAGING = "polynomial"  # what final runs evaluate beside the center
 
@@ -41,6 +44,18 @@ def question_target(
         yield Finding("target", None, f"{fact}; {remedy.format(f'{target:g}')}")
 
 
+def question_bytes(
+    standings: Standings, runs: Iterable[Run], rank_by: Callable[[Axis], Standings], remedy: str
+) -> Iterator[Finding]:
+    """Yield a finding if some runs differ in compression or the share of clients, and bytes give another leader."""
+    varied = {str([run.config.get("compression"), run.config.get("clients", {}).get("share")]) for run in runs}
+    if standings.measure.axis == TIME and len(varied) > 1:
+        with suppress(ResultsError):  # a damaged table of commits, which times do not need
+            by_bytes = rank_by("bytes")
+            if by_bytes.leaders and standings.places[0].name not in [place.name for place in by_bytes.leaders]:
+                yield Finding("bytes", None, f"by bytes, {by_bytes.places[0].name} leads; {remedy} cost=bytes")
+
+
 def question_tuning(record: Record, runs: Mapping[Path, Run], *, hides_center: bool) -> Iterator[Finding]:
     """Yield the findings on a tuning's leader.
 
@@ -57,14 +72,19 @@ def question_tuning(record: Record, runs: Mapping[Path, Run], *, hides_center: b
     def rank_at(target: float) -> Standings:
         return (record.rescored(goal._replace(target=target), runs) or record).standings
 
+    def rank_by(axis: Axis) -> Standings:
+        return (record.rescored(goal._replace(axis=axis), runs) or record).standings
+
     if goal.target is not None and (target := choose_easier_target(runs[median_folder], goal)) is not None:
         yield from question_target(standings, target, rank_at, "tune for it with target={}")
+    if goal.target is not None:
+        yield from question_bytes(standings, runs.values(), rank_by, "tune for them with")
     if not goal.metric.name.startswith(AVERAGE):
         yield from _question_weights(record, runs, runs[median_folder], hides_center=hides_center)
 
 
 def _question_weights(record: Record, runs: Mapping[Path, Run], run: Run, *, hides_center: bool) -> Iterator[Finding]:
-    metric = record.goal.metric._replace(name=f"{AVERAGE}{record.goal.metric.name}")
+    metric = record.goal.metric.add_prefix(AVERAGE)
     with_average = {folder: each for folder, each in runs.items() if metric.name in each.columns}
     averaged = record.rescored(record.goal._replace(metric=metric), with_average)
     fact = _describe_change(record.standings, averaged) if averaged else None

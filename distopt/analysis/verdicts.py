@@ -4,8 +4,12 @@ import math
 from enum import StrEnum
 from typing import NamedTuple
 
+import numpy as np
+
 from distopt.metrics import looks
 from distopt.metrics.statistics import FEWEST, UNKNOWN, Array, Interval
+
+REPEATS = (2, 4, 8, 16)  # factors of the seeds that an open verdict may ask for
 
 
 class Verdict(StrEnum):
@@ -16,6 +20,7 @@ class Verdict(StrEnum):
     OPEN = "open"
     UNTESTED = "untested"  # too few seeds for any of these
     SPECIAL_CASE = "special case"  # one of the two contains the other, and adds nothing to it
+    UNRANKED = "unranked"  # by bytes, since it sends none
 
 
 class Gap(NamedTuple):
@@ -26,6 +31,7 @@ class Gap(NamedTuple):
     interval: Interval = UNKNOWN
     bound: float = math.nan  # after a miss, a ratio that the true one exceeds
     margin: float = math.nan  # within which final values are level
+    deciding_pairs: int = 0  # of runs, with which the same differences would not be open; 0: no usual number
 
 
 def judge_differences(differences: Array, luck: float, margin: float, lead: float = math.inf) -> Gap:
@@ -39,6 +45,14 @@ def judge_differences(differences: Array, luck: float, margin: float, lead: floa
     """
     if differences.size < FEWEST:
         return Gap()
+    gap = _test_differences(differences, luck, margin, lead)
+    for repeats in REPEATS if gap.verdict is Verdict.OPEN else ():
+        if _test_differences(np.tile(differences, repeats), luck, margin, lead).verdict is not Verdict.OPEN:
+            return gap._replace(deciding_pairs=repeats * differences.size)
+    return gap
+
+
+def _test_differences(differences: Array, luck: float, margin: float, lead: float) -> Gap:
     p_value = looks.compute_p_value(differences, luck)
     if p_value <= looks.LEVEL:
         return Gap(Verdict.BEHIND, p_value)

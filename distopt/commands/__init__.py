@@ -7,6 +7,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from distopt.schema.costs import AXES
 from distopt.system.terminal import say
 
 if TYPE_CHECKING:
@@ -46,6 +47,7 @@ def add_runs(parser: argparse.ArgumentParser, reference: str) -> None:
         type=finite,
         help="value to reach; default: a tuning's, or the best that each optimizer's best configuration held",
     )
+    parser.add_argument("--cost", choices=AXES, help="what ranks the runs; default: that of their command, or time")
     parser.add_argument("--trials", action="store_true", help="show all runs of a tuning, instead of its result")
 
 

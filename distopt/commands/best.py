@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING
 
 from distopt.commands import columns, remarks
 from distopt.errors import ResultsError
+from distopt.schema.costs import COSTS
 from distopt.system.terminal import say
 
 if TYPE_CHECKING:
     from distopt.report.comparison.compare import Comparison
 
-QUANTITIES = FINAL, TIME = "final", "time_to_hold_s"
+FINAL = "final"
 
 
 def check_options(args: argparse.Namespace) -> None:
@@ -21,18 +22,22 @@ def check_options(args: argparse.Namespace) -> None:
     for option, is_given in {"--reference": args.reference, "--all": args.all}.items():
         if is_given:
             raise ResultsError(f"{option}: does not apply to --table best; leave it out")
-    if args.columns and args.columns not in QUANTITIES:
-        raise ResultsError(f"--columns {args.columns}: --table best shows one quantity; give {' or '.join(QUANTITIES)}")
-    if args.columns == FINAL and args.target is not None:
-        raise ResultsError(f"--target {args.target:g}: final values do not depend on it; leave it out, or --columns")
+    quantities = {FINAL: None} | {kind.column: axis for axis, kind in COSTS.items() if args.cost in (None, axis)}
+    if args.columns and args.columns not in quantities:
+        raise ResultsError(f"--columns {args.columns}: --table best shows one quantity; give {' or '.join(quantities)}")
+    for option, value in {"--target": args.target, "--cost": args.cost}.items():
+        if args.columns == FINAL and value is not None:
+            raise ResultsError(f"{option} {value}: final values do not depend on it; leave it out, or --columns")
+    args.cost = quantities.get(args.columns) or args.cost
 
 
 def choose_timed(comparison: "Comparison", args: argparse.Namespace) -> bool:
-    """Return whether the table has times: if the user asks for them, or the user or all groups have set a target."""
+    """Return whether the table has costs: if the user asks for them, or the user or all groups have set a target."""
     if args.columns:
-        return bool(args.columns == TIME)
+        return bool(args.columns != FINAL)
     goals = [group.tuning.goal if group.tuning else group.question for group in comparison.groups]
-    return args.target is not None or all(goal.target is not None for goal in goals)
+    has_costs = all(group.question.cost for group in comparison.groups)
+    return args.target is not None or has_costs or all(goal.target is not None for goal in goals)
 
 
 def render_best(
@@ -49,7 +54,7 @@ def render_best(
     from distopt.report.labels import choose_names
     from distopt.report.table import BOLD, WIDTH, records, render
 
-    ranking, quantity = comparison.rank(is_timed), TIME if is_timed else FINAL
+    ranking, quantity = comparison.rank(is_timed), COSTS[comparison.axis].column if is_timed else FINAL
     names = choose_names(comparison.groups, labels, list_headings(ranking))
     caption = write_caption(ranking, names, {"table": BOLD, "csv": "True", "json": "true"}.get(format, "Bold"))
     if format == "csv":

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from distopt.commands import add_labels, add_measure, add_runs, best, gathered, remarks, skipped, titled
 from distopt.errors import ResultsError
 from distopt.records import FINISHED
+from distopt.schema.costs import COSTS, TIME
 from distopt.system.files.generated import GeneratedFile
 from distopt.system.terminal import printable, say
 
@@ -51,8 +52,8 @@ TIMED = ("configuration", "seeds", "status", "time_to_target_s", "slowdown", "su
 UNTIMED = ("configuration", "seeds", "status", "final", "difference", "p_value")
 ABOUT = {
     "profile": [
-        "performance profile of the time to hold the target, over the workloads that all optimizers ran on",
-        "score: area under the profile up to 4 times the fastest",
+        "performance profile of the cost to hold the target, over the workloads that all optimizers ran on",
+        "score: area under the profile up to 4 times the least",
     ],
     "sensitivity": [
         "fraction of the grid of swept hyperparameters with a final value within X of the optimizer's best"
@@ -95,7 +96,7 @@ def main(args: argparse.Namespace) -> int:
         raise ResultsError(f"--format {args.format}: always has all columns and names; omit --columns and --label")
     args.trials |= args.table == "sensitivity"  # which needs several settings of each optimizer
     found = gathered(args)
-    chosen = {"reference": args.reference, "target": args.target, "metric": args.metric, "split": args.split}
+    chosen = {name: getattr(args, name) for name in ("reference", "target", "metric", "split", "cost")}
     if args.format == "json" and not is_best:
         say(_json(None if found.empty else compare_runs(found, **chosen), args, [*found.problems]), end="")
     elif not found.empty:
@@ -190,6 +191,9 @@ def _choose_columns(group: "Group", rows: "pd.DataFrame", args: argparse.Namespa
         unused["time_to_hold_s" if always_holds else "time_to_target_s"] = True
         unused["hold_rate" if always_holds else "success_rate"] = True
         unused["useful_share"] = not any(run.can_fail for run in group.runs)
+    if group.axis != TIME and not args.all:
+        times = ("time_to_target_s", "time_to_hold_s")
+        names = list(dict.fromkeys(COSTS[group.axis].column if name in times else name for name in names))
     return [name for name in names if name not in HEADED and not unused.get(name) and rows[name].notna().any()]
 
 
@@ -240,6 +244,7 @@ def _json(found: "Comparison | None", args: argparse.Namespace, problems: list[s
     for key in ("target", "reference"):
         different = {row[key] for row in rows}
         values[key] = different.pop() if len(different) == 1 else values[key]
+    values["cost"] = found.axis if found else args.cost
     values["groups"] = [_described(group) for group in found.groups] if found else []
     left_out = [one for group in found.groups for one in group.left_out] if found else []
     values["left_out"] = [{"folder": str(one.run.folder), "reason": one.reason} for one in left_out]

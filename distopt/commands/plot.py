@@ -24,9 +24,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_runs(parser, "differences are")
     parser.add_argument(
         "--x",
-        default="time",
-        help="time (default), updates, samples, tokens, epochs, bytes, or bytes_up for uploads alone; or a setting that"
-        " varies, such as local.learning_rate, for only the figure over it",
+        help="time, updates, samples, tokens, epochs, bytes, or bytes_up for uploads alone; or a setting that varies,"
+        " such as local.learning_rate, for only the figure over it; default: the cost",
     )
     parser.add_argument(
         "--metric",
@@ -76,7 +75,9 @@ def main(args: argparse.Namespace) -> int:
     problems = [*sources.problems]
     if not sources.empty:
         note = partial(say, file=sys.stderr)
-        found, drawings = plan_figures(sources, args.x, args.metric, args.reference, args.target, args.split, note)
+        asked = args.x, args.metric, args.reference, args.target, args.split
+        found, drawings = plan_figures(sources, *asked, note, args.cost)
+        args.x = args.x or found.axis
         layout = {name: getattr(args, name) for name in ("split", "width", "log_error", "ylim", "xscale", "yscale")}
         layout |= {"caption": not args.no_caption, "labels": dict(args.label)}
         options = checked(found.groups, args.x, args.metric, drawings, **layout)
@@ -87,11 +88,11 @@ def main(args: argparse.Namespace) -> int:
 
 def _draw(args: argparse.Namespace, sources: "Sources", found: "Comparison", drawings: "Drawings") -> list[str]:
     """Write the figures and say where they are; return the problems."""
-    from distopt.metrics.convergence import AXES
     from distopt.report.figures.animation import animate
     from distopt.report.figures.looks import MANY
     from distopt.report.figures.names import link_by_number, tags
     from distopt.report.figures.plots import plot_run, write
+    from distopt.schema.costs import AXES
 
     folder = Path(args.output or (Path(args.paths[0]) / "plots" if len(args.paths) == 1 else "plots"))
     written = write(drawings, folder)

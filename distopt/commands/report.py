@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from distopt.report.comparison.compare import Comparison
 
 HELP = "write one self-contained page over runs: answers, tables, interactive curves, provenance"
-COMPARED = ("reference", "target", "metric", "split")
+COMPARED = ("reference", "target", "metric", "split", "cost")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

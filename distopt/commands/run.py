@@ -46,6 +46,7 @@ the settings that most runs need:
   launcher=sim              simulate the workers, instead of starting processes on Ray
   cluster=wan               the simulated network and step times
   metric=loss               what a sweep ranks by: the final value, or with target=0.5 the time to that
+  cost=bytes                in place of that time: updates, samples, tokens, epochs, bytes or bytes_up
   seed=1                    decides initial weights, shards and batches
   output=results/first      the folder in which each run gets its own
 

@@ -30,6 +30,7 @@ settings of the tuning, anywhere among the overrides:
   restarts=1        further starts of the coordinate search, from other trials than the best
   metric=accuracy   the held-out metric to optimize; default: the task's primary metric
   target=0.9        tune for the time to reach this value; 95% is a share of the reference's best
+  cost=bytes        in place of the time: updates, samples, tokens, epochs, bytes or bytes_up
   within=60         give every run so many seconds; reference: the time of its runs at its best setting
   reference=adag    the baseline optimizer; default: the first
   processes=4       parallel processes, in simulation

@@ -97,7 +97,7 @@ def combine(
         runs += _per_seed(each)
         _limit(len(runs))
     for override in parsed:
-        if override.key_or_group in ("metric", "target") and override.is_sweep_override():
+        if override.key_or_group in ("metric", "target", "cost") and override.is_sweep_override():
             remedy = f"give one, and others to `distopt compare --{override.key_or_group}`"
             raise ConfigError(f"{override.input_line}: changes no run, only their ranking; {remedy}")
     return _named(runs)

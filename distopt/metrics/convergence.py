@@ -5,7 +5,7 @@ data, never a worker's own parameters on its own mini-batch.
 """
 
 from collections.abc import Sequence
-from typing import Literal, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -15,11 +15,10 @@ from distopt.errors import ResultsError
 from distopt.metrics import traffic
 from distopt.metrics.tables import Table
 from distopt.records import Better
+from distopt.schema.costs import AXES, Axis
 
 Array = npt.NDArray[np.float64]
-Axis = Literal["time", "updates", "samples", "tokens", "bytes", "bytes_up", "epochs"]
 SPLITS = ("validation", "train")
-AXES: tuple[Axis, ...] = ("time", "updates", "samples", "tokens", "bytes", "bytes_up", "epochs")
 
 
 class Curve(NamedTuple):

@@ -3,6 +3,8 @@
 from enum import Enum, auto
 from typing import NamedTuple
 
+from distopt.schema.costs import COSTS, TIME
+
 
 class Unit(Enum):
     """How the values of a column are written."""
@@ -40,7 +42,7 @@ OF_CONFIGURATIONS = {
     "time_to_target_s": Column("time to\ntarget (s)", Unit.NUMBER, "median over seeds", needs_target=True),
     "time_to_hold_s": Column("time to\nhold (s)", Unit.NUMBER, "from which the target holds", needs_target=True),
     "lost_target": Column("lost\ntarget", Unit.WORDS, "half of the seeds or more reached it, but have not held it"),
-    "slowdown": Column("slowdown", Unit.RATIO, "time over that of the best optimizer on the same workload"),
+    "slowdown": Column("slowdown", Unit.RATIO, "cost over that of the best optimizer on the same workload"),
     "success_rate": Column("reached", Unit.SHARE, "share of the runs that reach the target", needs_target=True),
     "hold_rate": Column("held", Unit.SHARE, "share of the seeds that hold the target", needs_target=True),
     "refused_share": Column("refused", Unit.SHARE, "commits that were refused for their content, over all commits"),
@@ -50,6 +52,11 @@ OF_CONFIGURATIONS = {
     "difference": Column("final,\ndifference", Unit.MEAN, "final value less that of the reference, paired by seed"),
     "p_value": Column("p", Unit.P_VALUE, "of the paired t-test of that difference, not corrected for many comparisons"),
     "updates_to_target": Column("updates\nto target", Unit.MEDIAN_COUNT, f"{_UPDATES}, median", needs_target=True),
+    **{
+        kind.column: Column(f"{kind.noun}\nto hold", Unit.BYTES if kind.is_traffic else Unit.NUMBER, kind.title, True)
+        for axis, kind in COSTS.items()
+        if axis != TIME
+    },
     "se_target": Column("SE", Unit.NUMBER, "statistical efficiency, by the updates to target", needs_target=True),
     "samples_per_s": Column("samples/s", Unit.NUMBER, "samples processed by all workers per second of training"),
     "staleness_mean": Column("staleness", Unit.NUMBER, "updates between a worker's pull and its commit, mean"),

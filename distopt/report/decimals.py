@@ -5,9 +5,12 @@ from collections.abc import Sequence
 from statistics import median
 
 from distopt.metrics.statistics import Interval
+from distopt.schema.costs import COSTS, TIME, Axis
 
 MOST_DECIMALS = 6  # numbers that need more all get an exponent
 OUTLIER = 1e6  # from here on a number gets an exponent, as that of an unstable run does
+BYTES = {1000**power: unit for power, unit in enumerate(("B", "kB", "MB", "GB", "TB", "PB"))}
+COUNTS = {10**6: "million", 10**9: "billion"}
 
 
 def format_means(means: Sequence[Interval]) -> list[str]:
@@ -22,9 +25,20 @@ def format_means(means: Sequence[Interval]) -> list[str]:
     return cells
 
 
-def format_medians(medians: Sequence[Interval]) -> list[str]:
-    """Return each median as `1.31 [0.89, 2.11]`, to three digits of the typical one."""
-    decimals = _count_decimals([each.value for each in medians], [math.nan] * len(medians), digits=3)
+def format_costs(costs: Sequence[Interval], axis: Axis) -> list[str]:
+    """Return medians in one unit that suits the least of them, as in `15.0 [14.1, 16.2] MB`."""
+    least = min((cost.value for cost in costs if 1 <= cost.value < math.inf), default=1)
+    units = {} if axis == TIME else BYTES if COSTS[axis].is_traffic else COUNTS
+    size = max((size for size in units if size <= least), default=1)
+    is_count = size == 1 and axis != TIME and not any(end % 1 > 0 for cost in costs for end in cost if end < math.inf)
+    cells = format_medians([Interval(*(end / size for end in cost)) for cost in costs], 0 if is_count else 3)
+    pairs = zip(cells, costs, strict=True)
+    return [f"{cell} {units[size]}" if size in units and cost.value < math.inf else cell for cell, cost in pairs]
+
+
+def format_medians(medians: Sequence[Interval], digits: int = 3) -> list[str]:
+    """Return each median as `1.31 [0.89, 2.11]`, to some digits of the typical one; with 0 as a whole number."""
+    decimals = digits and _count_decimals([each.value for each in medians], [math.nan] * len(medians), digits)
     cells = []
     for each in medians:
         value, low, high = (_format_number(number, decimals) for number in each)

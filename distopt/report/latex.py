@@ -2,8 +2,9 @@
 
 import re
 import unicodedata
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from itertools import groupby
+from textwrap import wrap
 
 _GREEK = (
     "αalpha βbeta γgamma δdelta εvarepsilon ζzeta ηeta θtheta ιiota κkappa λlambda μmu νnu ξxi πpi ρrho σsigma τtau "
@@ -15,16 +16,22 @@ _ESCAPES |= {sign: f"\\{sign}" for sign in "&%$#_{}"} | {sign: f"${sign}$" for s
 _ESCAPES |= {'"': r"\texttt{\char34}", "`": r"\textasciigrave{}"}  # else they become typographic quotes
 _ESCAPES |= {each[0]: f"$\\{each[1:]}$" for each in f"{_GREEK} {_SYMBOLS}".split()}
 _PLAIN = "ßæÆøØœŒłŁı°µ§£€©®…—‘’“”²³½¼¾¡¿\u00a0"  # which pdflatex knows
+REMARK_LETTERS = 72  # of a line
 _OGONEK = "\u0328"
 _LIGATURE = re.compile(r"(?<=-)(?=-)|(?<=')(?=')|(?<=,)(?=,)")  # between two signs that TeX would set as one
 
 
 def tabular(
-    names: Sequence[str], cells: Sequence[Sequence[str]], right: Sequence[bool], bold: Collection[tuple[int, int]] = ()
+    names: Sequence[str],
+    cells: Sequence[Sequence[str]],
+    right: Sequence[bool],
+    bold: Collection[tuple[int, int]] = (),
+    remarks: Mapping[int, str] = {},
 ) -> str:
     """Return a `tabular` whose names keep their line breaks.
 
-    `right` says which columns hold numbers, and `bold` has the row and column of some cells.
+    `right` says which columns hold numbers, and `bold` has the row and column of some cells. `remarks`
+    stand in small print below their rows.
     """
     height = max(name.count("\n") for name in names)
     lines = zip(*([""] * (height - name.count("\n")) + name.split("\n") for name in names), strict=True)
@@ -35,7 +42,11 @@ def tabular(
     for row, column in bold:
         rows[row][column] = rf"\textbf{{\boldmath {rows[row][column]}}}"
     sides = "".join("r" if number else "l" for number in right)
-    body = [rf"\begin{{tabular}}{{{sides}}}", r"\toprule", *map(_row, heads), r"\midrule", *map(_row, rows)]
+    body = [rf"\begin{{tabular}}{{{sides}}}", r"\toprule", *map(_row, heads), r"\midrule"]
+    for i, line in enumerate(rows):
+        body.append(_row(line))
+        for remark in wrap(remarks.get(i, ""), REMARK_LETTERS, break_on_hyphens=False):
+            body.append(rf"\multicolumn{{{len(names)}}}{{l}}{{\qquad\footnotesize {_escaped(remark)}}} \\")
     return "\n".join([*body, r"\bottomrule", r"\end{tabular}"]) + "\n"
 
 

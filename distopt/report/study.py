@@ -33,6 +33,7 @@ from distopt.report.figures.tuned import scaling_of, scalings
 from distopt.report.labels import Names, choose_names
 from distopt.report.markdown import code, escaped
 from distopt.report.table import ENDS, render
+from distopt.schema.costs import COSTS, TIME
 from distopt.system.extras import optional
 from distopt.system.files import formats
 from distopt.system.files.spreadsheet import to_csv
@@ -111,11 +112,12 @@ def _draw_figures(folder: Path, workloads: Workloads, outcome: Outcome) -> list[
     contested = [workload.name for workload in workloads if workload.is_timed and workload.standings.is_contested]
     tunings = assembled(workload.record for workload in workloads if workload.record.workload)
     scaled = [part for tuning in tunings for part in scalings(tuning)]
+    axis = workloads[0].record.goal.axis
     figures = {
         **{f"scaling_{i}" if i > 1 else "scaling": scaling_of(part) for i, part in enumerate(scaled, start=1)},
-        "map": map_figure(outcome.tiers),
-        "times": times_figure(outcome.profiles, contested),
-        "profile": profile_figure(outcome.profiles, []),
+        "map": map_figure(outcome.tiers, COSTS[axis].noun),
+        "times": times_figure(outcome.profiles, contested, COSTS[axis].noun),
+        "profile": profile_figure(outcome.profiles, [], axis),
     }
     drawn = [name for name, figure in figures.items() if figure and save(figure, folder, name)]
     if sum(len(part.records) for part in scaled) >= len(workloads):
@@ -155,6 +157,8 @@ def _describe_protocol(optimizers: int, workloads: Workloads) -> str:
 def _describe_pooled(workloads: Workloads, outcome: Outcome, names: Names) -> Iterator[str]:
     """Yield the sections that pool workloads, and so answer other questions than the opening does."""
     clusters = group_by_cluster(workloads)
+    if clusters and (axis := workloads[0].record.goal.axis) != TIME:
+        yield f"From here on, *time* and *speed* stand for the cost, which is {COSTS[axis].noun}."
     if pooled := {cluster: members for cluster, members in clusters.items() if len(members) > 1}:
         yield from ("## On each cluster", POOLED)
     for cluster, members in pooled.items():

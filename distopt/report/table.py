@@ -13,7 +13,7 @@ from rich.cells import cell_len
 from distopt.metrics.statistics import Interval
 from distopt.report import markdown
 from distopt.report.columns import Unit, find_unit
-from distopt.report.decimals import format_means
+from distopt.report.decimals import BYTES, format_costs, format_means
 from distopt.report.latex import tabular
 from distopt.system.files.spreadsheet import to_csv
 from distopt.system.terminal import printable, wrapped
@@ -130,6 +130,8 @@ def with_interval(column: str, row: Mapping[Any, Any]) -> str:
         return text(column, value)
     if find_unit(column) is Unit.MEAN:
         return _plus_minus(value, (high - low) / 2)
+    if find_unit(column) is Unit.BYTES:
+        return format_costs([Interval(value, low, high)], "bytes")[0]
     if math.isnan(low) or math.isnan(high):
         return _three(value)
     return f"{_three(value)} [{_three(low)}, {_three(high)}]"
@@ -187,8 +189,8 @@ def _three(number: float) -> str:
 
 
 def _bytes(number: float) -> str:
-    step = min(5, int(math.log(number, 1000))) if number >= 1 else 0
-    return f"{number / 1000**step:.3g} {('B', 'kB', 'MB', 'GB', 'TB', 'PB')[step]}"
+    size = max((size for size in BYTES if size <= number), default=1)
+    return f"{number / size:.3g} {BYTES[size]}"
 
 
 def _terminal(

@@ -14,14 +14,16 @@ import pandas as pd
 from distopt.compat.settings import completed
 from distopt.errors import ResultsError
 from distopt.metrics import convergence
+from distopt.metrics.convergence import Curve
 from distopt.metrics.tables import Table
-from distopt.records import ANALYTIC, FINISHED, LOSS, Metric
+from distopt.records import ANALYTIC, CENTER_NORM, DISAGREEMENT, FINISHED, LOSS, PENALTY, Metric
 from distopt.rules.peering import Peering
 from distopt.runs.exchanges import recorded
 from distopt.runs.growing_table import read_table
 from distopt.runs.schema import CONFIG, INFO, NUMBER, REQUIRED, Rules, check_mapping, check_table
 from distopt.runs.stops import Stop, read_stop
 from distopt.runs.summary import metrics, summarize, twice
+from distopt.schema.costs import COSTS, TIME, Axis, refuse_cost
 from distopt.system.files import formats
 from distopt.system.files.lock import held
 from distopt.system.files.untrusted import BROKEN, read_mapping, reason
@@ -144,12 +146,47 @@ class Run:
 
     @cached_property
     def metrics(self) -> tuple[Metric, ...]:
-        """What evaluations record, the primary metric first; of runs that do not tell, those that have a value."""
+        """What summaries and figures show, the primary metric first; of runs that do not tell, those with a value."""
         told = metrics(self.info)
         if "metrics" in self.info or not self.evaluations:
             return told
         known = [each for each in told if each.name in self.columns and not np.isnan(self.columns[each.name]).all()]
         return tuple(known) or (LOSS,)
+
+    @cached_property
+    def all_metrics(self) -> tuple[Metric, ...]:
+        """These and all other evaluated columns, such as `mean_replica_accuracy`. A run can be ranked by each."""
+        known = {metric.name: metric for metric in self.metrics}
+        for metric in sorted(self.metrics, key=lambda metric: -len(metric.name)):
+            for column in self.columns:
+                if column.endswith(f"_{metric.name}"):
+                    known.setdefault(column, metric._replace(name=column))
+        of_parameters = [metric for metric in (CENTER_NORM, PENALTY, DISAGREEMENT) if metric.name in self.columns]
+        return *known.values(), *of_parameters
+
+    @property
+    def sample_tokens(self) -> int | None:
+        """The tokens that a sample counts for, as in a budget of `tokens`; None unless samples are texts."""
+        shape = self.info.get("shape")
+        if self.info.get("kind") == "tokens" and isinstance(shape, list) and shape and isinstance(shape[0], int):
+            return shape[0]
+        return None
+
+    def has_axis(self, x: Axis) -> bool:
+        """Return whether its progress can be measured in a unit: epochs need data, and tokens need text."""
+        return bool({"epochs": self.info.get("train_samples"), "tokens": self.sample_tokens}.get(x, True))
+
+    def refuse_cost(self, axis: Axis) -> str | None:
+        """Return why it cannot be ranked by a cost; None if it can."""
+        return refuse_cost(axis, has_data=self.has_axis("epochs"), has_text=self.has_axis("tokens"))
+
+    def trace_metric(self, metric: str, split: str, x: Axis = TIME, table: Table | None = None) -> Curve:
+        """Return a metric over x, see `metrics.convergence.curve`. A `table` takes the place of the evaluations."""
+        sent = None
+        if COSTS[x].is_traffic:
+            sent = (self._traffic if table is None else self.count_bytes(table, self.commits))[x]
+        sizes = {"train_samples": self.info.get("train_samples"), "sample_tokens": self.sample_tokens}
+        return convergence.curve(self.columns if table is None else table, metric, split, x, sent=sent, **sizes)
 
     @property
     def evaluated(self) -> str:

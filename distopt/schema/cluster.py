@@ -46,7 +46,7 @@ _AS_WIDE = " or null for that of the other links"
 _NO_LIMIT = or_null(_POSITIVE)._replace(words="a positive number, or null for no limit")
 
 SETTINGS = {
-    "cluster": Setting(RESULTS, searchable=False, compiled=False),
+    "cluster": Setting(RESULTS, searchable=False, compiled=False, part=""),
     "cluster.name": Setting(RESULTS, WORD, text=Text.NAME),
     "cluster.start_s": Setting(RESULTS, _NOT_NEGATIVE),
     "cluster.proxy_for": Setting(RESULTS, or_null(_sane(number(1))), absent=None),
@@ -61,10 +61,10 @@ SETTINGS = {
     "cluster.stragglers.per": Setting(RESULTS, one_of("window", "step"), absent="window"),
     "cluster.stragglers.factor": Setting(RESULTS, _sane(number(1)._replace(words="a number of at least 1"))),
     "cluster.stragglers.workers": Setting(RESULTS, list_of(whole(0), "a list of worker ids")),
-    "cluster.network.up.latency_s": Setting(RESULTS, _NOT_NEGATIVE),
-    "cluster.network.up.bytes_per_s": Setting(RESULTS, _NO_LIMIT),
-    "cluster.network.down.latency_s": Setting(RESULTS, _NOT_NEGATIVE),
-    "cluster.network.down.bytes_per_s": Setting(RESULTS, _NO_LIMIT),
+    "cluster.network.up.latency_s": Setting(RESULTS, _NOT_NEGATIVE, title="uplink latency {} s"),
+    "cluster.network.up.bytes_per_s": Setting(RESULTS, _NO_LIMIT, title="uplink {} B/s"),
+    "cluster.network.down.latency_s": Setting(RESULTS, _NOT_NEGATIVE, title="downlink latency {} s"),
+    "cluster.network.down.bytes_per_s": Setting(RESULTS, _NO_LIMIT, title="downlink {} B/s"),
     "cluster.network.workers.latency_s": Setting(
         RESULTS, or_null(list_of(_NOT_NEGATIVE, "a list of seconds", least=1)), absent=None
     ),

@@ -96,9 +96,9 @@ _AUTO_FLAG = Check("auto, true or false", lambda v: isinstance(v, bool) or v == 
 _FACTORY = TEXT._replace(words="module:factory, or the name of an entry point")
 
 SETTINGS = {
-    "dataset": Setting(PROBLEM, searchable=False, costly=True),
+    "dataset": Setting(PROBLEM, searchable=False, costly=True, part=""),
     "dataset.partition": Setting(TRAINING, one_of(*SCHEMES)),
-    "dataset.alpha": Setting(TRAINING, number(0, above=True)._replace(words="a number above 0")),
+    "dataset.alpha": Setting(TRAINING, number(0, above=True)._replace(words="a number above 0"), title="α = {}"),
     "dataset.whiten": Setting(PROBLEM, or_null(number(0, above=True)), by_choice=each(IMAGES)),
     "dataset.normalize": Setting(
         PROBLEM,

@@ -65,4 +65,5 @@ class Setting(NamedTuple):
     costly: bool = False  # mostly decides how long a run takes; of a group, all its settings do
     compiled: bool = True  # compiled programs may depend on it; False for a group: on none of its settings
     is_count: bool = False  # a packaged factory takes whole numbers, which its default of null does not show
-    title: str = ""  # in captions, with `{}` for the value and `(s)` for a plural; by default they have `key=value`
+    title: str = ""  # in captions, with `{}` for the value and `(s)` for a plural; by default its key in words
+    part: str | None = None  # of a group: what begins the default titles of its settings, if not its name

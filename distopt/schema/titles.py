@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
+from distopt.schema import SETTINGS
 from distopt.schema.choices import read_title_forms
 from distopt.schema.dataset import SCHEMES
 
@@ -35,6 +36,25 @@ def find_title(key: str, settings: Mapping[str, str]) -> Title | None:
     else:
         forms = read_title_forms(key.partition(".")[0]).get(choice, [])
     return next(filter(None, (_fill_form(form, key, settings) for form in forms)), None)
+
+
+def title_setting(key: str, value: str) -> str:
+    """Return a setting in words, such as `8 workers`, `width 32` or `no inner clip norm`."""
+    key = key.replace(".arguments.", ".")
+    if value.lower() in ("null", "none", "false", "true"):
+        return f"{'with' if value.lower() == 'true' else 'no'} {title_key(key)}"
+    declared = SETTINGS.get(f"{key}.name") or SETTINGS.get(key)
+    form = (declared.title if declared else "") or f"{title_key(key)} {{}}"
+    return form.replace("(s)", "" if value == "1" else "s").replace(
+        "{}", f"{int(value):,}" if value.isdecimal() else value
+    )
+
+
+def title_key(key: str) -> str:
+    """Return a key in words, such as `inner learning rate`."""
+    group, *names = key.replace(".arguments.", ".").removesuffix(".name").split(".")
+    part = SETTINGS[group].part if names and group in SETTINGS else None
+    return " ".join([group if part is None else part, *names]).replace("_", " ").strip()
 
 
 def list_titled_keys(every: Iterable[Mapping[str, str]]) -> set[str]:

@@ -20,6 +20,7 @@ from distopt.metrics.order import is_round_robin
 from distopt.metrics.statistics import FEWEST
 from distopt.runs.health import Health, has_failed, read_health
 from distopt.runs.results import Run, read_columns
+from distopt.schema.costs import TIME
 
 COARSE = 0.15  # share of a time by which it may be late without a finding
 DENSER = 10  # times as many evaluations that the remedy asks for
@@ -71,6 +72,17 @@ def audit_clock(runs: Sequence[Run]) -> Iterator[Finding]:
             yield Finding("step_time", None, f"{fact}; set cluster.step.accelerator")
 
 
+def audit_updates(standings: Standings) -> Iterator[Finding]:
+    """Yield a finding if updates are the cost, and synchronous methods meet ones that update after every commit."""
+    runs = {place.name: place.entry.runs[0] for place in standings.ranked if place.entry.runs}
+    single = [name for name, run in runs.items() if run.summary["commits"] == run.summary["updates"] > 0]
+    single = [name for name in single if runs[name].info["workers"] > 1]
+    is_mixed = single and len({run.optimizer for run in runs.values()}) > 1 and len(single) < len(runs)
+    if standings.measure.is_timed and standings.measure.axis == "updates" and is_mixed:
+        fact = f"an update of {listed(single)} is one worker's commit, and not a round"
+        yield Finding("updates", None, f"{fact}; to count all commits alike, take cost=bytes_up")
+
+
 def read_step_seconds(values: Mapping[str, str]) -> str | None:
     """Return the time of a simulated step, unless it follows from the step's work or from a trace."""
     is_derived = "cluster.step.accelerator" in values or values.get("cluster.step.law") == "trace"
@@ -115,13 +127,14 @@ def _has_lost_workers(run: Run) -> bool:
 
 def _check_resolution(standings: Standings) -> Iterator[Finding]:
     """Yield a finding if evaluations are too far apart for a time, or if they alone leave the order open."""
-    for place in standings.places:
+    for place in standings.ranked:
         first, times, time_s = standings.places[0], place.entry.scores, place.estimate.interval.value
         is_coarse = 0 < time_s < math.inf and times.resolution_s > COARSE * time_s
         is_undecided = place is not first and (place.is_leader or place.gap.verdict is not Verdict.LEVEL)
         if is_coarse or (is_undecided and not times.is_later(first.entry.scores)):
             remedy = _suggest_evaluations(place.entry.runs[0])
-            yield Finding("resolution", None, f"evaluations are too far apart for these times; set {remedy}")
+            costs = "times" if standings.measure.axis == TIME else "costs"
+            yield Finding("resolution", None, f"evaluations are too far apart for these {costs}; set {remedy}")
             return
 
 

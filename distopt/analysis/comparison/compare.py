@@ -18,6 +18,7 @@ from distopt.analysis.comparison.rows import (
     HELD,
     HOLD_RATE,
     ORDERS,
+    OTHER_COSTS,
     SUMMED,
     against,
     judge_configuration,
@@ -25,6 +26,7 @@ from distopt.analysis.comparison.rows import (
     order_configuration,
     row,
     seed_means,
+    tabulate_costs,
 )
 from distopt.analysis.comparison.samples import LeftOut
 from distopt.analysis.comparison.sources import Sources
@@ -37,6 +39,7 @@ from distopt.errors import ResultsError, listed
 from distopt.metrics import convergence, efficiency
 from distopt.records import Metric
 from distopt.runs.results import Run
+from distopt.schema.costs import AXES, TIME, Axis
 from distopt.settings import TEXT, number, one_of, or_null, problem
 from distopt.tasks.metric_names import describe_guess, find_column
 
@@ -82,15 +85,22 @@ class Comparison(NamedTuple):
         return sizes.index(max(sizes))
 
     @property
+    def axis(self) -> Axis:
+        """The cost by which that group is ranked."""
+        return self.groups[self.main].axis
+
+    @property
     def goals(self) -> list[Goal]:
-        """The metric, split and target of each group; the target is NaN if no run gives one."""
-        targets = [float(rows["target"].iloc[0]) for _, rows in self.tables]
-        return [Goal(metric, split, target) for (metric, split), target in zip(self.chosen, targets, strict=True)]
+        """The metric, split, target and cost of each group; the target is NaN if no run gives one."""
+        goals = []
+        for (each, rows), (metric, split) in zip(self.tables, self.chosen, strict=True):
+            goals.append(Goal(metric, split, float(rows["target"].iloc[0]), axis=each.axis))
+        return goals
 
     def rank(self, is_timed: bool | None = None) -> Ranking:
-        """Return who is ahead on each workload, by the time to hold the target or by the final value.
+        """Return who is ahead on each workload, by the cost to hold the target or by the final value.
 
-        By default a tuning is ranked for its own goal, and a sweep by time unless it asks for final values.
+        By default a tuning is ranked for its own goal, and a sweep by its cost unless it asks for final values.
         """
         goals = []
         for each, goal in zip(self.groups, self.goals, strict=True):
@@ -135,17 +145,22 @@ def compare_runs(
     target: float | None = None,
     metric: str | None = None,
     split: str | None = None,
+    cost: Axis | None = None,
 ) -> Comparison:
     """Compare runs as `distopt.compare` does, and keep the groups."""
-    check_arguments(reference, target, metric, split)
+    check_arguments(reference, target, metric, split, cost)
     found = runs if isinstance(runs, Sources) else Sources(runs)
     split = stored_split(split)
     if found.empty:
         raise ResultsError("no run to compare; give the folder of a run, or one with runs below it")
     if metric is not None:
-        metric = find_column(metric, {each.name for run in found.every for each in run.metrics})
-    groups = _measured([*group(found.runs), *tuned_groups(found, target, metric, split)], metric)
-    groups = [_ask_question(each, Question(metric, target)) for each in groups]
+        metric = find_column(metric, {each.name for run in found.every for each in run.all_metrics})
+    for run in found.every if cost else ():
+        if refusal := run.refuse_cost(cost or TIME):
+            raise ResultsError(refusal)
+    asked = Question(metric, target, cost)
+    groups = _measured([*group(found.runs), *tuned_groups(found, asked, split)], metric)
+    groups = [_ask_question(each, asked) for each in groups]
     chosen = [
         (each.tuning.goal.metric, each.tuning.goal.split)
         if each.tuning
@@ -157,7 +172,8 @@ def compare_runs(
         warnings.warn(f"{describe_guess(guessed)}, to at least one of the runs", stacklevel=1)
     rows = [_rows(each, reference, target, *pair) for each, pair in zip(groups, chosen, strict=True)]
     table = pd.concat(rows, ignore_index=True)
-    table[HOLD_RATE] = table.pop(HOLD_RATE)  # after a tuning's columns, whose positions programs may rely on
+    for name in (HOLD_RATE, *OTHER_COSTS):  # after a tuning's columns, whose positions programs may rely on
+        table[name] = table.pop(name)
     shown = table.drop(columns=[*ORDERS]).assign(**tabulate_settings(groups))
     return Comparison(shown, groups, chosen, table[[*ORDERS]])
 
@@ -165,6 +181,7 @@ def compare_runs(
 def _ask_question(group: Group, asked: Question) -> Group:
     """Return a sweep with the question that it was told, as far as the user has not `asked` another."""
     stored = Question() if group.tuning else read_question(group.runs)
+    group = replace(group, question=Question(cost=asked.cost))
     if not stored.is_asked:
         return group
     known = {metric.name for metric in _metrics(group)}
@@ -173,13 +190,14 @@ def _ask_question(group: Group, asked: Question) -> Group:
         return group
     metric = asked.metric or stored_metric
     target = stored.target if asked.target is None and metric == stored_metric else asked.target
-    return replace(group, question=Question(metric, target))
+    return replace(group, question=Question(metric, target, asked.cost or stored.cost))
 
 
 def check_arguments(*given: Any) -> None:
-    """Raise ResultsError if reference, target, metric or split is of a wrong kind."""
+    """Raise ResultsError if reference, target, metric, split or cost is of a wrong kind."""
     split = or_null(one_of(*convergence.SPLITS, "test"))
     rules = {"reference": or_null(TEXT), "target": or_null(number()), "metric": or_null(TEXT), "split": split}
+    rules["cost"] = or_null(one_of(*AXES))
     for (key, rule), value in zip(rules.items(), given, strict=True):
         if words := problem(key, value.item() if isinstance(value, np.generic) else value, rule):
             raise ResultsError(words)
@@ -195,8 +213,8 @@ def choose(runs: Sequence[Run], metric: str | None, split: str | None) -> tuple[
     if split is None:
         split = "validation" if any((run.columns["split"] == "validation").any() for run in runs) else "train"
     evaluated = sorted(runs, key=lambda run: not run.evaluations)  # these know best what there is
-    known = {each.name: each for run in reversed(evaluated) for each in run.metrics}
-    known |= {each.name: each for run in reversed(evaluated) for each in run.metrics if not each.guessed}
+    known = {each.name: each for run in reversed(evaluated) for each in run.all_metrics}
+    known |= {each.name: each for run in reversed(evaluated) for each in run.all_metrics if not each.guessed}
     primary = evaluated[0].metrics[0]
     return (primary if metric is None else known[metric]), split
 
@@ -215,7 +233,10 @@ def _measured(groups: list[Group], metric: str | None) -> list[Group]:
 
 
 def _metrics(group: Group) -> list[Metric]:
-    return [*(one for run in group.runs for one in run.metrics), *([group.tuning.goal.metric] if group.tuning else [])]
+    return [
+        *(one for run in group.runs for one in run.all_metrics),
+        *([group.tuning.goal.metric] if group.tuning else []),
+    ]
 
 
 def efficiencies(configurations: Sequence[Configuration], metric: Metric, split: str) -> npt.NDArray[np.float64]:
@@ -234,17 +255,19 @@ def _rows(group: Group, reference: str | None, target: float | None, metric: Met
         target = group.question.target
     if target is None:
         target = default_target(list(measured.values()))
-    bases = references.bases(group, reference, Goal(metric, split, target))
+    bases = references.bases(group, reference, Goal(metric, split, target, axis=group.axis))
     rows = []
     for one, base in zip(measured.values(), bases, strict=True):
         paired = against(one, measured[base.runs], target) if base else {"reference": None}
-        judged = judge_configuration(one, target) | order_configuration(one, target)
+        judged = judge_configuration(one, target) | order_configuration(one, target) | tabulate_costs(one, target)
         rows.append({"group": str(group.name), **row(one, target), **paired, **_summed(one.configuration), **judged})
-    leading = [name for name in (*OWN, *(rows[0] if rows else ()), *PAIRED) if name not in SUMMED + JUDGED]
+    leading = [
+        name for name in (*OWN, *(rows[0] if rows else ()), *PAIRED) if name not in SUMMED + JUDGED + OTHER_COSTS
+    ]
     if group.tuning:
         rows = list(tabulate_tuning(group, {each["configuration"]: each for each in rows}, target))
     frame = pd.DataFrame(rows)
-    return frame.reindex(columns=[*dict.fromkeys([*leading, *SUMMED, *JUDGED, *frame])])
+    return frame.reindex(columns=[*dict.fromkeys([*leading, *SUMMED, *JUDGED, *frame, *OTHER_COSTS])])
 
 
 def _summed(configuration: Configuration) -> dict[str, float]:

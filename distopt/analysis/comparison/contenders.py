@@ -60,7 +60,7 @@ def name_rivals(configurations: Sequence[Settings], labels: Sequence[Label]) -> 
     """Return the name under which each configuration races: its contender, unless there is only one optimizer.
 
     All variants of an only optimizer race each other, each at its best learning rate. If nothing else of the method
-    varies, the learning rates race.
+    varies, the learning rates race; if nothing of it does, see `contests.pool_sweeps`.
 
     Args:
         configurations: the settings of each.

@@ -1,6 +1,7 @@
 """A sweep as contests: one for each workload, with an entry for each configuration."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 import numpy as np
@@ -25,10 +26,14 @@ from distopt.analysis.evidence import BySeed
 from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
 from distopt.analysis.labels import Label
-from distopt.analysis.referee import choose_easier_target, question_target
+from distopt.analysis.pairs import list_pairs
+from distopt.analysis.referee import choose_easier_target, question_bytes, question_target
 from distopt.analysis.standings import Entry, Measure, Selection, Standings, rank
+from distopt.analysis.verdicts import Verdict
+from distopt.records import MEAN_REPLICA
 from distopt.runs.health import has_failed
 from distopt.runs.results import Run
+from distopt.schema.costs import Axis
 
 
 class Method(NamedTuple):
@@ -39,15 +44,54 @@ class Method(NamedTuple):
 
 
 Methods = Mapping[tuple[Run, ...], Method]  # by the runs of each configuration, in the order of a table's rows
+Sweep = tuple[Group, Goal]
+DATA = ("dataset.", "held_out", "clock")  # begin the keys that must be equal for any ranking
+
+
+def pool_sweeps(sweeps: Sequence[Sweep], methods: Methods) -> list[Sweep]:
+    """Return the groups of a comparison, joined where only settings of the workload vary and their results compare.
+
+    They do if data, clock and goal are equal, as with several batch sizes and one target.
+    """
+    if not _races_workloads(methods):
+        return list(sweeps)
+    pools: dict[str, Sweep] = {}
+    for group, goal in sweeps:
+        data = {key: value for key, value in group.setting.items() if key.startswith(DATA)}
+        pool, _ = pools.setdefault(key := repr((data, goal)), (group, goal))
+        if pool is not group:
+            shared = dict(pool.setting.items() & group.setting.items())
+            pools[key] = replace(pool, configurations=pool.configurations + group.configurations, setting=shared), goal
+    return list(pools.values())
+
+
+def _races_workloads(methods: Methods) -> bool:
+    """Return whether all configurations have one method and setting, so that whatever else varies competes."""
+    return len({(method.rival, method.setting) for method in methods.values()}) == 1
+
+
+def name_rivals_of(group: Group, methods: Methods) -> Methods:
+    """Return the methods of a group; if they are all equal, each under the settings of its workload."""
+    if not _races_workloads(methods):
+        return methods
+    rivals = {}
+    for title, configurations in _split_workloads(group).items():
+        for each in configurations:
+            rivals[each.runs] = Method(Label(each.optimizer).add_settings(title), Label())
+    return rivals
 
 
 def rank_sweep(group: Group, goal: Goal, methods: Methods) -> Iterator[Standings]:
     """Yield the standings on each workload of a group."""
-    for title, configurations in _split_workloads(group).items():
-        standings = _rank_workload(configurations, goal, methods)
-        findings = list(_question_targets(standings, configurations, goal, methods))
+    workloads = _split_workloads(group)
+    if _races_workloads(methods):
+        workloads = {Label(): [each for configurations in workloads.values() for each in configurations]}
+    rivals = name_rivals_of(group, methods)
+    for title, configurations in workloads.items():
+        standings = _rank_workload(configurations, goal, rivals)
+        findings = list(_question_leader(standings, configurations, goal, rivals))
         findings += find_edges(standings, configurations)
-        conditions = dict(identify_workload(configurations[0]))
+        conditions = dict(set.intersection(*(set(identify_workload(each)) for each in configurations)))
         yield standings._replace(workload=group.name.add_settings(title), conditions=conditions, findings=findings)
 
 
@@ -60,21 +104,49 @@ def _rank_workload(configurations: Sequence[Configuration], goal: Goal, methods:
     return rank_entries(entries, goal)
 
 
-def _question_targets(
+def _question_leader(
     standings: Standings, configurations: Sequence[Configuration], goal: Goal, methods: Methods
 ) -> Iterator[Finding]:
-    """Yield who leads at an easier target, and at the harder one that the two strongest rivals alone would set."""
+    """Yield who leads by the workers' own models, by bytes, at an easier target, and at a harder one."""
     median_run = standings.places[0].entry.selection.run
-    if goal.target is None or median_run is None or not (standings.is_contested and standings.leaders):
+    if median_run is None or not (standings.is_contested and standings.leaders):
+        return
+    yield from _question_replicas(standings, configurations, goal)
+    if goal.target is None:
         return
 
     def rank_at(target: float) -> Standings:
         return _rank_workload(configurations, goal._replace(target=target), methods)
 
+    def rank_by(axis: Axis) -> Standings:
+        return _rank_workload(configurations, goal._replace(axis=axis), methods)
+
+    yield from question_bytes(standings, [each.runs[0] for each in configurations], rank_by, "rank by them with")
     rivals = [(methods[each.runs].rival, measure(each, goal.metric, goal.split)) for each in configurations]
     for target in (choose_easier_target(median_run, goal), choose_harder_target(rivals, goal.target)):
         if target is not None:
             yield from question_target(standings, target, rank_at, "rank by it with distopt compare --target={}")
+
+
+def _question_replicas(standings: Standings, configurations: Sequence[Configuration], goal: Goal) -> Iterator[Finding]:
+    """Yield a finding if the workers' own models end in another order. With a server, all workers have the center."""
+    metric = goal.metric.add_prefix(MEAN_REPLICA)
+    by_runs = {configuration.runs: configuration for configuration in configurations}
+    places = [place for place in standings.places if not place.estimate.setback]
+    entries = []
+    for name, runs in ((place.name, place.entry.runs) for place in places):
+        own = goal._replace(metric=goal.metric if runs[0].served else metric, target=None)
+        entries.append(enter_configuration(by_runs[runs], own, name, Selection()))
+    if all(entry.runs[0].served for entry in entries):
+        return
+    order = [place.name for place in places]
+    for ahead, behind, gap in list_pairs(rank_entries(entries, goal._replace(target=None))):
+        is_clear = gap.verdict in (Verdict.BEHIND, Verdict.UNTESTED) and abs(gap.interval.value) > gap.margin
+        if is_clear and order.index(behind.name) < order.index(ahead.name):
+            ends = f"{ahead.name} ends at {ahead.entry.final:.3g}, and {behind.name} at {behind.entry.final:.3g}"
+            fact = f"the workers' own models rank otherwise: {ends}"
+            yield Finding("replicas", None, f"{fact}; rank by them with metric={metric.name}")
+            return
 
 
 def select_best(
@@ -90,7 +162,7 @@ def enter_configuration(configuration: Configuration, goal: Goal, name: str, sel
     """Return a configuration's scores, with the run of the median seed."""
     measured = measure(configuration, goal.metric, goal.split)
     finals = measured.score_finals()
-    scores = finals if goal.target is None else measured.score_times(goal.target)
+    scores = finals if goal.target is None else measured.score_times(goal.target, goal.axis)
     runs = configuration.runs
     is_sound = all(run.finished and not has_failed(run) and not goal.is_lost_by(run) for run in runs)
     selection = selection._replace(run=_find_median_run(runs, scores.by_search[0], goal))
@@ -109,7 +181,7 @@ def rank_entries(entries: Sequence[Entry], goal: Goal) -> Standings:
     runs = [run for entry in entries for run in entry.runs]
     is_simulated = all(run.info["clock"] == "virtual" for run in runs)
     metric = f"{split_name(runs, goal.split)} {goal.metric.name}"
-    return rank(Measure(metric, goal.metric.better, goal.target, is_simulated), entries)
+    return rank(Measure(metric, goal.metric.better, goal.target, is_simulated, goal.axis), entries)
 
 
 def name_methods(groups: Sequence[Group]) -> Methods:
@@ -149,5 +221,5 @@ def _split_workloads(group: Group) -> dict[Label, list[Configuration]]:
     ordered = sorted(zip(distinctions, workloads.values(), strict=True), key=lambda pair: rank_values(pair[0]))
     titled: dict[Label, list[Configuration]] = {}
     for distinction, configurations in ordered:
-        titled.setdefault(Label("", distinction, group.names), []).extend(configurations)
+        titled.setdefault(Label("", distinction, {**shortened(distinction), **group.names}), []).extend(configurations)
     return titled

@@ -8,7 +8,6 @@ from distopt.analysis.comparison.grouping import (
     EXECUTION,
     Group,
     describe_unequal,
-    explain_short_names,
     flatten,
     settings,
     with_names,
@@ -16,17 +15,20 @@ from distopt.analysis.comparison.grouping import (
 from distopt.analysis.names import short_names
 from distopt.analysis.tuning.record import Record, is_set_by_search
 from distopt.errors import listed
+from distopt.records import EVALUATED, split_prefix
 from distopt.runs.code import remove_folder
 from distopt.runs.identity import remove_hashes
 from distopt.runs.results import Run
-from distopt.schema import BUDGETS, GROUPS, SAMPLE_BUDGETS, SETTINGS
+from distopt.schema import BUDGETS, GROUPS, SAMPLE_BUDGETS
 from distopt.schema.choices import descriptions, list_parents, packaged, read_default_choices
-from distopt.schema.titles import PARTITION, TITLED, find_title, list_titled_keys
+from distopt.schema.titles import PARTITION, TITLED, find_title, list_titled_keys, title_setting
 
 NameOptimizer = Callable[[str], str]
 Settings = Mapping[str, str]
 WINDOW, INNER, CLUSTER = "optimizer.window", "local.name", "cluster.name"
 FACTORY = "dataset.factory"
+GLOBAL_MODEL = "the global model"
+MODELS = {"center": GLOBAL_MODEL, "workers' mean": "the average of the workers' models"}  # by `Run.evaluated`
 #: named even at their defaults, in this order
 ALWAYS = ("dataset.name", PARTITION, "model.name", "workers", CLUSTER, INNER, "batch_size", WINDOW, *BUDGETS)
 #: beginnings of the keys that a caption gives in other words, or that a run records without being told
@@ -77,13 +79,15 @@ def describe_settings(shared: Settings) -> list[str]:
 
 def _spell_setting(key: str, value: str) -> str:
     value = remove_folder(value)
-    if key in ("dataset.name", "model.name"):
-        return value
-    title = SETTINGS[key].title if key in SETTINGS else ""
-    if not title:
-        return f"{key.removesuffix('.name')}={value.lower() if value in ('True', 'False') else value}"
-    text = title.format(f"{int(value):,}" if value.isdigit() else value)
-    return text.replace("(s)", "" if value == "1" else "s")
+    return value if key in ("dataset.name", "model.name") else title_setting(key, value)
+
+
+def describe_evaluated(runs: Sequence[Run], metric: str) -> str:
+    """Return the model of which a metric was measured in some runs."""
+    prefix, plain = split_prefix(metric)
+    if prefix and any(each.name == plain for run in runs for each in run.metrics):
+        return EVALUATED[prefix]
+    return " or ".join(dict.fromkeys(MODELS.get(run.evaluated, f"the {run.evaluated}") for run in runs))
 
 
 def _find_shared(runs: Sequence[Run]) -> dict[str, str]:
@@ -204,7 +208,7 @@ def caption(runs: Sequence[Run], name_optimizer: NameOptimizer = str, records: S
         parts = _describe_tuned(runs, name_optimizer, records)
     else:
         unequal = listed(describe_unequal(runs, name_optimizer), 2)
-        parts = [*describe_experiment(runs, name_optimizer), unequal, *explain_short_names(runs)]
+        parts = [*describe_experiment(runs, name_optimizer), unequal]
     parts += _describe_clock(runs)
     seeds = sorted({run.seed for run in runs})
     parts.append(f"{len(seeds)} seeds" if len(seeds) > 1 else f"seed {seeds[0]}")

@@ -19,6 +19,7 @@ from distopt.analysis.comparison.grouping import (
 from distopt.analysis.comparison.rows import FINAL_ORDER, HELD, TIME_ORDER
 from distopt.analysis.labels import Label
 from distopt.metrics.profiles import performance_ratios, score
+from distopt.schema.costs import COSTS
 
 TOLERANCES = (0.005, 0.01, 0.05)
 Part = tuple[Group, pd.DataFrame]
@@ -115,17 +116,19 @@ def split_by_workload(configurations: Sequence[Configuration]) -> dict[str, list
 
 
 def cells(parts: Sequence[Part]) -> dict[Key, dict[str, list[float]]]:
-    """Return for each workload the median times to target of each contender's configurations."""
+    """Return for each workload the median costs to target of each contender's configurations."""
     found: dict[Key, dict[str, list[float]]] = {}
     for group, rows in parts:
         if group.tuning and group.tuning.goal.target is not None:
             for name, record in group.tuning.workloads.items():
-                places = record.standings.places
+                places = record.standings.ranked
                 found[((group.name, name),)] = {place.name: [place.estimate.interval.value] for place in places}
             continue
         keys = locate_in_grid(group.configurations)
-        for configuration, key, time_s in zip(group.configurations, keys, rows[HELD], strict=True):
-            found.setdefault(key, {}).setdefault(configuration.contender, []).append(float(time_s))
+        kind = COSTS[group.axis]
+        for configuration, key, cost in zip(group.configurations, keys, rows[kind.column], strict=True):
+            if cost or not kind.is_traffic:  # who sends nothing is not ranked
+                found.setdefault(key, {}).setdefault(configuration.contender, []).append(float(cost))
     return found
 
 

@@ -1,4 +1,4 @@
-"""The question of a sweep: the `metric` and `target` that its command or its experiment names."""
+"""The question of a sweep: the `metric`, `target` and `cost` that its command or its experiment names."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -6,18 +6,20 @@ from typing import Any, NamedTuple
 
 from distopt.runs import commands
 from distopt.runs.results import Run
+from distopt.schema.costs import AXES, Axis
 
 
 class Question(NamedTuple):
-    """What runs are compared by. A metric without a target asks for final values."""
+    """What runs are compared by. A metric without a target or a cost asks for final values."""
 
     metric: str | None = None
     target: float | None = None
+    cost: Axis | None = None
 
     @classmethod
     def from_config(cls, config: Mapping[str, Any]) -> "Question":
         """Return the question of a run's configuration."""
-        return cls(config.get("metric"), config.get("target"))
+        return cls(*map(config.get, cls._fields))
 
     @property
     def is_asked(self) -> bool:
@@ -27,7 +29,7 @@ class Question(NamedTuple):
     @property
     def asks_final(self) -> bool:
         """Whether it asks for final values."""
-        return self.metric is not None and self.target is None
+        return self.metric is not None and self.target is None and self.cost is None
 
 
 NO_QUESTION = Question()
@@ -57,4 +59,6 @@ def _list_questions(run: Run) -> Iterator[tuple[str, Question]]:
         given = dict(word.partition("=")[::2] for word in command.arguments if command.arguments[0] == "run")
         named = {key: given[key] for key in Question._fields if given.get(key, "null") != "null"}
         with suppress(ValueError):
-            yield command.started, Question(named.get("metric"), float(named["target"]) if "target" in named else None)
+            target = float(named["target"]) if "target" in named else None
+            cost = next((axis for axis in AXES if axis == named.get("cost")), None)
+            yield command.started, Question(named.get("metric"), target, cost)

@@ -2,31 +2,36 @@
 
 from collections.abc import Iterable, Sequence
 
-from distopt.analysis.comparison.audit import audit_budget, audit_clock, audit_group, audit_workload
-from distopt.analysis.comparison.contests import Methods, name_methods, rank_sweep
+from distopt.analysis.comparison.audit import audit_budget, audit_clock, audit_group, audit_updates, audit_workload
+from distopt.analysis.comparison.contests import Methods, name_methods, name_rivals_of, pool_sweeps, rank_sweep
 from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.comparison.tuned import rank_tuning
 from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
 from distopt.analysis.standings import Ranking, Standings
 from distopt.runs.results import Run
+from distopt.schema.costs import TIME
 
 
 def rank_groups(groups: Sequence[Group], goals: Sequence[Goal]) -> Ranking:
     """Return the standings on all workloads of some groups, each ranked for its goal, with all findings."""
     sweeps = [group for group in groups if not group.tuning]
     methods = name_methods(sweeps)
-    workloads: list[Standings] = []
+    asked = [(group, goal) for group, goal in zip(groups, goals, strict=True) if not group.tuning]
+    pools = pool_sweeps(asked, methods)
+    workloads = [standings for group, goal in pools for standings in _rank_and_audit(group, goal, methods)]
+    shared_findings = []
+    if len(pool_sweeps([(group, goal._replace(target=None)) for group, goal in asked], methods)) < len(pools):
+        shared_findings.append(Finding("targets", None, "each row has its own target; to rank them, set target=VALUE"))
     for group, goal in zip(groups, goals, strict=True):
-        workloads += rank_tuning(group, goal) if group.tuning else _rank_and_audit(group, goal, methods)
-
+        workloads += rank_tuning(group, goal) if group.tuning else ()
     timed = [standings for standings in workloads if standings.measure.is_timed]
-    shared_findings = list(audit_clock(_list_runs(timed)))
+    shared_findings += audit_clock(_list_runs(each for each in timed if each.measure.axis == TIME))
     if len(methods) > 1:
         swept = [standings for standings in workloads if standings.places[0].entry.runs in methods]
         shared_findings += audit_budget(_list_runs(swept), [run for group in sweeps for run in group.runs])
-    workloads = [standings.add_findings(shared_findings) for standings in workloads]
-    rows: list[str] = [method.rival for method in methods.values()]
+    workloads = [standings.add_findings([*audit_updates(standings), *shared_findings]) for standings in workloads]
+    rows: list[str] = [method.rival for group, _ in pools for method in name_rivals_of(group, methods).values()]
     rows += [each.name for group in groups for each in group.configurations if each.runs not in methods]
     return Ranking.join(workloads, rows)
 

@@ -5,6 +5,7 @@ Repetitions of one seed, which differ only on the wall clock, enter every number
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -13,19 +14,22 @@ from distopt.analysis.comparison.grouping import Configuration, split_name
 from distopt.analysis.comparison.momentum import measured as measured_momentum
 from distopt.analysis.evidence import Finals, Setback, Times, divide_medians, subtract_paired
 from distopt.analysis.goal import HOLD, Goal
+from distopt.errors import ResultsError
 from distopt.metrics import convergence, efficiency, statistics
 from distopt.metrics.convergence import Curve
 from distopt.metrics.statistics import Interval
 from distopt.records import WIDE, Metric
 from distopt.runs.health import diagnose_run, has_lost_target
+from distopt.schema.costs import COSTS, TIME, Axis
 
 SUMMED = (
     *("updates", "samples_per_s", "staleness_mean", "server_busy", "worker_wait", "useful_share", "refused_share"),
     *("consensus_distance_final", "bytes_up", "bytes_down", *WIDE),
     *("bytes_per_s_mean", "bytes_per_s_peak", "hidden_share"),
 )
-HELD = "time_to_hold_s"  # the column on which verdicts rest
+HELD = COSTS[TIME].column  # the column on which verdicts rest by default
 HOLD_RATE = "hold_rate"
+OTHER_COSTS = tuple(kind.column + end for axis, kind in COSTS.items() if axis != TIME for end in ("", "_low", "_high"))
 #: the columns that choose a best setting in grids and figures. They hold `Estimate.order`, and are never shown.
 ORDERS = FINAL_ORDER, TIME_ORDER = "final_order", "time_order"
 BROKEN_OFF = ("failed", "interrupted", "running")
@@ -39,6 +43,7 @@ class Measured(NamedTuple):
     split: str
     curves: tuple[Curve, ...]
     updates: tuple[Curve, ...]
+    held: dict[float, list[float]]  # the runs' times to hold the targets that were asked for
 
     @property
     def concluded(self) -> list[int]:
@@ -70,21 +75,30 @@ class Measured(NamedTuple):
         """Return each seed's cost to reach the target: infinite if one of its runs never does, NaN without a target."""
         return self.by_seed(dict(enumerate(self._costs(target, curves))))
 
-    def time_holding(self, target: float) -> dict[int, float]:
-        """Return each seed's time from which the target holds, as in a tuning; otherwise like `costs`."""
-        if np.isnan(target) or self._is_scored:
-            return self.costs(target, self.curves)
-        goal = Goal(self.metric, self.split, target)
-        return self.by_seed(dict(enumerate(map(goal.measure_time_to_hold, self.configuration.runs))))
+    def hold_target(self, target: float, axis: Axis = TIME) -> dict[int, float]:
+        """Return each seed's cost from which the target holds, as in a tuning; otherwise like `costs`."""
+        goal, runs = self._choose_goal(target), self.configuration.runs
+        times = self._time_holding(target)
+        return self.by_seed({i: goal.read_cost(run, times[i], axis) for i, run in enumerate(runs)})
+
+    def _time_holding(self, target: float) -> list[float]:
+        if target not in self.held:
+            goal, runs = self._choose_goal(target), self.configuration.runs
+            self.held[target] = [np.nan if np.isnan(target) else goal.measure_time_to_hold(run) for run in runs]
+        return self.held[target]
+
+    def _choose_goal(self, target: float) -> Goal:
+        record = self.configuration.record
+        return record.goal if record and record.goal.target is not None else Goal(self.metric, self.split, target)
 
     def score_finals(self) -> Finals:
         """Return each seed's final value, for a ranking."""
         return Finals([self.finals], self.metric.sign, setback=self._find_setback())
 
-    def score_times(self, target: float) -> Times:
-        """Return each seed's time to hold a target, for a ranking. The final value decides between equal times."""
+    def score_times(self, target: float, axis: Axis = TIME) -> Times:
+        """Return each seed's cost to hold a target, for a ranking. The final value decides between equal costs."""
         setback = None if self.configuration.finished else self._find_setback()
-        times = Times([self.time_holding(target)], luck=0.0, resolution_s=self.measure_resolution(target))
+        times = Times([self.hold_target(target, axis)], luck=0.0, resolution_s=self.measure_resolution(target, axis))
         return times._replace(setback=setback, tie_break=self.score_finals().estimate().order)
 
     def _find_setback(self) -> Setback | None:
@@ -101,21 +115,16 @@ class Measured(NamedTuple):
                 costs[i] = np.inf
         return self.by_seed(dict(enumerate(costs)))
 
-    def measure_resolution(self, target: float) -> float:
-        """Return the seconds by which the target may have held before an evaluation showed it, the median over runs."""
+    def measure_resolution(self, target: float, axis: Axis = TIME) -> float:
+        """Return the cost by which the target may have held before an evaluation showed it, the median over runs."""
         gaps = []
-        for timed, counted in zip(self.curves, self.updates, strict=True):
+        for run, timed, counted in zip(self.configuration.runs, self.curves, self.updates, strict=True):
             i = int(np.searchsorted(timed.x, convergence.to_hold(timed, target, HOLD, self.metric.better)))
             if 0 < i < timed.x.size:
+                spent = run.trace_metric(self.metric.name, self.split, axis).x
                 skips_updates = counted.x[i] - counted.x[i - 1] > 1
-                gaps.append(timed.x[i] - timed.x[i - 1] if skips_updates else 0.0)
+                gaps.append(spent[i] - spent[i - 1] if skips_updates else 0.0)
         return float(np.median(gaps)) if gaps else float("nan")
-
-    @property
-    def _is_scored(self) -> bool:
-        """Whether a tuning's goal gives the times, for which the target holds already."""
-        record = self.configuration.record
-        return record is not None and record.goal.target is not None
 
     def reached(self, target: float) -> float:
         """Return the share of runs that reach the target, the mean over seeds of each seed's share."""
@@ -133,10 +142,9 @@ class Measured(NamedTuple):
             return [float("nan")] * len(curves)
         if (record := self.configuration.record) is None or record.goal.target is None:
             return [convergence.to_target(curve, target, self.metric.better) for curve in curves]
-        times = [record.goal.score(run).value for run in self.configuration.runs]
         return [
             float(np.interp(time_s, timed.x, curve.x)) if np.isfinite(time_s) else time_s
-            for time_s, timed, curve in zip(times, self.curves, curves, strict=True)
+            for time_s, timed, curve in zip(self._time_holding(target), self.curves, curves, strict=True)
         ]
 
 
@@ -157,7 +165,7 @@ def measure(configuration: Configuration, metric: Metric, split: str) -> Measure
         ],
         strict=True,
     )
-    return Measured(configuration, metric, split, curves, updates)
+    return Measured(configuration, metric, split, curves, updates, {})
 
 
 def row(measured: Measured, target: float) -> dict[str, Any]:
@@ -187,7 +195,7 @@ def judge_configuration(measured: Measured, target: float) -> dict[str, Any]:
     verdicts = Counter(each.health for each in map(diagnose_run, measured.configuration.runs) if each)
     counts = ", ".join(f"{health} {count}" for health, count in verdicts.most_common())
     is_unanimous = list(verdicts.values()) == [len(measured.curves)]
-    times = list(measured.time_holding(target).values())
+    times = list(measured.hold_target(target).values())
     first_times = list(measured.costs(target, measured.curves).values())
     lost_share = np.mean(np.isfinite(first_times) & np.isinf(times))
     return {
@@ -197,6 +205,18 @@ def judge_configuration(measured: Measured, target: float) -> dict[str, Any]:
         "lost_target": bool(lost_share >= 0.5),
         HOLD_RATE: np.nan if np.isnan(target) else float(np.isfinite(times).mean()),
     }
+
+
+def tabulate_costs(measured: Measured, target: float) -> dict[str, float]:
+    """Return the columns `OTHER_COSTS`; NaN where a run lacks a cost, or its table of commits is damaged."""
+    columns: dict[str, float] = {}
+    for axis, kind in COSTS.items():
+        if axis != TIME and not any(run.refuse_cost(axis) for run in measured.configuration.runs):
+            with suppress(ResultsError):
+                columns |= statistics.median_interval([*measured.hold_target(target, axis).values()]).columns(
+                    kind.column
+                )
+    return columns
 
 
 def order_configuration(measured: Measured, target: float) -> dict[str, tuple[float, ...]]:

@@ -15,6 +15,7 @@ from distopt.analysis.tuning.contest import collect_scores
 from distopt.analysis.tuning.outcome import tabulate_slowdown
 from distopt.analysis.tuning.record import in_words
 from distopt.analysis.verdicts import Verdict
+from distopt.schema.costs import TIME
 
 COLUMNS = ["cluster", "optimizer", "tier", "slowdown", "slowdown_low", "slowdown_high", "reached_share", "findings"]
 COLUMNS += ["family", "window", "workloads", "round_steps", "searches", "slowdown_bound", "beaten", "special_case"]
@@ -37,10 +38,10 @@ def group_by_cluster(workloads: Workloads) -> dict[str, Workloads]:
 def rank_cluster(workloads: Workloads) -> Standings:
     """Return the pooled standings of the contenders that ran on all workloads with a target."""
     timed = [workload for workload in workloads if workload.record.goal.target is not None]
-    appearances = Counter(label for workload in timed for label in workload.record.contenders)
+    appearances = Counter(label for workload in timed for label in workload.ranked)
     entries = [Entry(label, _stratify(timed, label)) for label, count in appearances.items() if count == len(timed)]
     findings = [finding for workload in timed for finding in workload.standings.findings]
-    return rank(ANY_TIME, entries).add_findings(findings)
+    return rank(ANY_TIME._replace(axis=timed[0].record.goal.axis if timed else TIME), entries).add_findings(findings)
 
 
 def tabulate_tiers(workloads: Workloads) -> pd.DataFrame:

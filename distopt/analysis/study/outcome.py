@@ -12,7 +12,14 @@ from distopt.analysis.findings import Finding
 from distopt.analysis.standings import Place
 from distopt.analysis.study.clusters import Workloads, tabulate_tiers
 from distopt.analysis.study.workload import StudiedWorkload
-from distopt.analysis.tuning.outcome import TIME, measure_success, score_defaults, tabulate_searches, tabulate_slowdown
+from distopt.analysis.tuning.outcome import (
+    TIME,
+    measure_success,
+    name_cost_column,
+    score_defaults,
+    tabulate_searches,
+    tabulate_slowdown,
+)
 from distopt.analysis.tuning.record import Record, in_words
 from distopt.metrics.statistics import UNKNOWN, Array, Interval, holm, mean_interval, sign_test
 
@@ -35,7 +42,7 @@ def tabulate_study(workloads: Workloads) -> Outcome:
     """Return the tables. Workloads that were tuned for the final value have only their own rows."""
     reference = _choose_reference(workloads)
     timed = [workload for workload in workloads if workload.is_timed]
-    profile = profiles({workload.name: _list_median_times(workload.record) for workload in timed})
+    profile = profiles({workload.name: _list_median_times(workload) for workload in timed})
     races = [_race(timed, *pair) for pair in combinations(_list_contenders(timed), 2)]
     findings = [(workload.name, *finding) for workload in workloads for finding in workload.record.findings]
     return Outcome(
@@ -76,7 +83,7 @@ def _tabulate_place(workload: StudiedWorkload, place: Place, reference: str) -> 
     return {
         "workload": workload.name,
         "optimizer": place.name,
-        **time.columns(TIME),
+        **UNKNOWN.columns(TIME),  # whose place stays with another cost
         "success_rate": measure_success(place),
         **_compare_finals(record, place.name, reference),
         "metric": f"{goal.split} {goal.metric.name}",
@@ -93,6 +100,7 @@ def _tabulate_place(workload: StudiedWorkload, place: Place, reference: str) -> 
         "fixed": workload.fixed.get(place.name, ""),
         "special_case": in_words(record.special.get(place.name, {}), record.repetitions),
         **slowdown,
+        **time.columns(name_cost_column(goal)),
     }
 
 
@@ -123,8 +131,8 @@ def _list_times(record: Record, name: str) -> Array:
     )
 
 
-def _list_median_times(record: Record) -> dict[str, list[float]]:
-    return {name: [float(np.median(_list_times(record, name)))] for name in record.contenders}
+def _list_median_times(workload: StudiedWorkload) -> dict[str, list[float]]:
+    return {name: [float(np.median(_list_times(workload.record, name)))] for name in workload.ranked}
 
 
 def _tabulate_profile(profile: Profiles, workloads: Workloads, reference: str) -> pd.DataFrame:
@@ -137,7 +145,7 @@ def _tabulate_profile(profile: Profiles, workloads: Workloads, reference: str) -
 
 def _race(workloads: Workloads, name: str, other: str) -> dict[str, object]:
     """Return how many times as fast one optimizer is as another, by a sign test over all workloads and searches."""
-    shared = [workload for workload in workloads if {name, other} <= workload.record.contenders.keys()]
+    shared = [workload for workload in workloads if {name, other} <= set(workload.ranked)]
     units: dict[tuple[frozenset[str], int], list[float]] = {}  # searches that exchanged settings are one unit
     with np.errstate(divide="ignore", invalid="ignore"):  # two misses, or two opposite ones, are a tie
         for workload in shared:

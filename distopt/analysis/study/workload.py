@@ -32,6 +32,12 @@ class StudiedWorkload(NamedTuple):
         return frozenset((self.name, *self.sources))
 
     @property
+    def ranked(self) -> list[str]:
+        """The contenders that compete on it."""
+        names = {place.name for place in self.record.standings.ranked}
+        return [name for name in self.record.contenders if name in names]
+
+    @property
     def standings(self) -> Standings:
         """Those of its record, under its name."""
         return self.record.standings._replace(workload=self.name)

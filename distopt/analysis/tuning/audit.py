@@ -11,6 +11,7 @@ from distopt.analysis.goal import GROWTH, HOLD, SPAN, Goal, Score
 from distopt.analysis.tuning.tuned import Tuned, by_label
 from distopt.errors import listed
 from distopt.metrics.statistics import FEWEST, paired_difference
+from distopt.schema.costs import TIME
 
 CLEAR = 1.25  # ratio of times from which a method has lost to its special case
 GROSS = 2.0  # the same for a loss in a single search
@@ -75,7 +76,7 @@ def audit_evidence(searches: Sequence[Tuned], goal: Goal) -> Iterator[Finding]:
         finals = [score for search in own for score in search.reported]
         if unfinished := sum(score.ending == "failed" and not score.unstable for score in finals):
             yield Finding("unfinished", label, f"{unfinished} of {len(finals)} final runs did not finish")
-        if goal.target is not None and goal.within and goal.within < HOLD * goal.value(finals) < np.inf:
+        if goal.target is not None and goal.limit < HOLD * goal.value(finals) < np.inf:
             fact = f"the budget of {goal.within:.3g} s ends soon after the target"
             yield Finding("late", label, f"{fact}, so the time may be too low")
 
@@ -132,8 +133,9 @@ def _of_goal(searches: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]
                 rule = "no setting that reached the target was stable for the whole budget"
             cause = f"the target did not hold: the best {name} was {best:.4g}, but {rule}"
         yield "unreached", f"{cause}; ease it, or raise the budget"
-    first = GROWTH * (goal.horizon or 0) / SPAN
-    if not baselines and any(goal.value(each.final) <= first for each in searches):
+    if goal.axis != TIME:
+        return
+    if not baselines and any(goal.value(each.final) <= GROWTH * goal.earliest for each in searches):
         yield (
             "trivial",
             f"the target is reached at the first evaluation, after 1/{SPAN} of the budget; lower the budget",
@@ -146,11 +148,11 @@ def _shift(searches: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]:
     """Yield a finding if the times of the chosen trials do not carry over to the test half and its fresh seeds."""
     if goal.target is None or (goal.split, goal.reported_on) != ("validation", "test"):
         return
-    cap = goal.horizon or np.inf  # a miss proves no more than this
+    cap = SPAN * goal.earliest or np.inf  # a miss proves no more than this
     pairs = [(min(goal.value(each.final), cap), goal.value(each.scores)) for each in searches if each.finished]
     ratios = [test / validation for test, validation in pairs if 0 < validation < np.inf]
     if ratios and not 1 / SHIFT <= (ratio := float(np.median(ratios))) <= SHIFT:
-        yield "shift", f"the final runs take {ratio:.2g} times as long as the trials that chose their settings"
+        yield "shift", f"the final runs cost {ratio:.2g} times as much as the trials that chose their settings"
 
 
 def _edges(own: Sequence[Tuned]) -> str:
@@ -183,7 +185,7 @@ def _special(own: Sequence[Tuned], grouped: Mapping[str, Sequence[Tuned]], goal:
             yield "special", f"it loses to its special case {label} ({mine:.4g} against {theirs:.4g})"
         elif goal.target is not None:
             times = [(goal.value(a.final), goal.value(b.final), a.search + 1) for a, b in pairs]
-            cap = goal.horizon or np.inf  # a miss proves no more than this
+            cap = SPAN * goal.earliest or np.inf  # a miss proves no more than this
             lost = [f"{a:.4g} against {b:.4g} in search {i}" for a, b, i in times if min(a, cap) > GROSS * b]
             if lost:
                 yield "special", f"it loses to its special case {label} ({listed(lost)})"

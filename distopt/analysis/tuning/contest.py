@@ -7,7 +7,7 @@ import numpy as np
 
 from distopt.analysis.evidence import INSTANT_S, LUCK, Finals, Times
 from distopt.analysis.findings import Finding
-from distopt.analysis.goal import SPAN, Goal
+from distopt.analysis.goal import Goal
 from distopt.analysis.standings import Entry, Measure, Selection, Standings, rank
 from distopt.analysis.tuning.audit import audit_evidence
 from distopt.analysis.tuning.tuned import Tuned, by_label
@@ -32,7 +32,7 @@ def rank_searches(
     entries = [_enter_contender(contenders[label], goal, (special or {}).get(label, {})) for label in contenders]
     if is_rescored and goal.target is None:
         entries = [entry._replace(scores=entry.scores._replace(luck=0.0)) for entry in entries]
-    standings = rank(Measure(goal.measure, goal.metric.better, goal.target), entries)
+    standings = rank(Measure(goal.measure, goal.metric.better, goal.target, axis=goal.axis), entries)
     return standings.add_findings([*findings, *audit_evidence(searches, goal)])
 
 
@@ -41,7 +41,7 @@ def collect_scores(searches: Sequence[Tuned], goal: Goal) -> Times | Finals:
     by_search = [dict(enumerate(score.value for score in search.reported)) for search in searches]
     if goal.target is None:
         return Finals([values or {0: goal.worst} for values in by_search], goal.sign, measure_luck(searches, goal))
-    return Times(by_search, LUCK, goal.within or math.inf, (goal.horizon or 0.0) / SPAN or INSTANT_S)
+    return Times(by_search, LUCK, goal.limit, goal.earliest or INSTANT_S)
 
 
 def measure_luck(searches: Sequence[Tuned], goal: Goal) -> float:

@@ -15,6 +15,7 @@ from distopt.analysis.tuning.contest import find_median_search
 from distopt.analysis.tuning.tuned import Tuned, by_label
 from distopt.analysis.verdicts import Verdict
 from distopt.errors import listed
+from distopt.schema import costs
 
 TIME = "time_to_target_s"
 
@@ -28,20 +29,25 @@ def tabulate_standings(standings: Standings, searches: Sequence[Tuned], goal: Go
         if goal.target is None:
             row |= place.estimate.interval.columns("final") | place.gap.interval.columns("difference")
         else:
-            row |= place.estimate.interval.columns(TIME)
+            row |= place.estimate.interval.columns(name_cost_column(goal))
         row |= tabulate_searches(contenders[place.name], goal)
         row |= {"setting": place.entry.selection.setting, "tier": place.tier}
         row["default"] = score_defaults(contenders[place.name], goal)
         if goal.target is not None:
-            row |= tabulate_slowdown(place) | {"success_rate": measure_success(place)}
+            row |= tabulate_slowdown(place, name_cost_column(goal)) | {"success_rate": measure_success(place)}
         rows.append(row | {"beaten": place.gap.verdict is Verdict.BEHIND})
     return pd.DataFrame(rows)
 
 
-def tabulate_slowdown(place: Place) -> dict[str, float]:
-    """Return the columns of a time over the leader's, and of the bounds after a miss."""
+def name_cost_column(goal: Goal) -> str:
+    """Return the column of the cost to a goal's target."""
+    return TIME if goal.axis == costs.TIME else costs.COSTS[goal.axis].column
+
+
+def tabulate_slowdown(place: Place, column: str = TIME) -> dict[str, float]:
+    """Return the columns of a cost over the leader's, and of the bounds after a miss."""
     slowdown = place.gap.interval.columns("slowdown")
-    return {f"{TIME}_bound": place.estimate.bound, **slowdown, "slowdown_bound": place.gap.bound}
+    return {f"{column}_bound": place.estimate.bound, **slowdown, "slowdown_bound": place.gap.bound}
 
 
 def measure_success(place: Place) -> float:

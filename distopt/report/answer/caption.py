@@ -4,12 +4,20 @@ import math
 from collections.abc import Iterator, Sequence
 
 from distopt.analysis.comparison.audit import read_step_seconds
-from distopt.analysis.comparison.experiment import describe_experiment, describe_settings
+from distopt.analysis.comparison.experiment import (
+    GLOBAL_MODEL,
+    describe_evaluated,
+    describe_experiment,
+    describe_settings,
+)
 from distopt.analysis.standings import Ranking
 from distopt.errors import listed
-from distopt.report.answer.table import FAILED
-from distopt.report.answer.wording import join_names, name_count, name_measure, name_shared_metric
+from distopt.report.answer.table import ABSENT, FAILED
+from distopt.report.answer.wording import find_shared_cost, join_names, name_count, name_measure, name_shared_metric
 from distopt.report.labels import Names
+from distopt.runs.results import Run
+from distopt.schema.costs import COSTS, TIME
+from distopt.schema.titles import title_key
 
 
 def describe_quantity(ranking: Ranking) -> str:
@@ -19,14 +27,19 @@ def describe_quantity(ranking: Ranking) -> str:
     if not any(measure.is_timed for measure in measures):
         return f"Final {metric}"
     shared, *others = set(map(name_measure, measures))
-    seconds = "Simulated seconds" if all(measure.is_simulated for measure in measures) else "Seconds"
-    quantity = f"{seconds} to reach and hold {f'the {metric} in parentheses' if others else shared}"
+    axis = find_shared_cost(ranking)
+    cost = COSTS[axis].title if axis else "Cost"
+    if axis == TIME and all(measure.is_simulated for measure in measures):
+        cost = f"Simulated {cost.lower()}"
+    quantity = f"{cost} to reach and hold {f'the {metric} in parentheses' if others else shared}"
     return quantity if all(measure.is_timed for measure in measures) else f"{quantity}, or else its final value"
 
 
 def summarize_method(ranking: Ranking, names: Names, notes: Sequence[str] = ()) -> str:
     """Return the line below a screen's title: the shared conditions, the statistics, and the choice of settings."""
     parts = [_describe_conditions(ranking, names), _describe_statistics(ranking)]
+    if (evaluated := _describe_evaluated(ranking)) not in ("", GLOBAL_MODEL):
+        parts.insert(0, f"of {evaluated}")
     selections = [place.entry.selection for place in ranking.places]
     if trials := _count_trials(ranking, names):
         parts.append(f"after {trials}")
@@ -57,10 +70,16 @@ def write_caption(ranking: Ranking, names: Names, best_mark: str = "Bold") -> st
     sentences = ["; ".join(filter(None, [describe_quantity(ranking), _describe_statistics(ranking)]))]
     if conditions := _describe_conditions(ranking, names):
         sentences.append(f"Setup: {conditions}")
+    if evaluated := _describe_evaluated(ranking):
+        sentences.append(f"Evaluated: {evaluated}")
     timed = [standings for standings in ranking.workloads if standings.measure.is_timed]
-    if any(place.estimate.setback for standings in timed for place in standings.places):
+    if any(place.estimate.setback for standings in timed for place in standings.ranked):
         sentences.append("∞ or >: the target was not held")
-    if timed and (seconds := read_step_seconds(_find_shared_conditions(ranking))):
+    if not all(place.is_ranked for place in ranking.places):
+        sentences.append(f"{ABSENT}: sends nothing, and is not ranked")
+    if any(standings.measure.axis == TIME for standings in timed) and (
+        seconds := read_step_seconds(_find_shared_conditions(ranking))
+    ):
         sentences.append(f"A local step nominally takes {seconds} s")
     sentences += _describe_selection(ranking, names)
     if any(standings.is_contested and standings.leaders for standings in ranking.workloads):
@@ -68,6 +87,14 @@ def write_caption(ranking: Ranking, names: Names, best_mark: str = "Bold") -> st
     if any(place.entry.has_failed for place in ranking.places):
         sentences.append(f"{FAILED}: some runs were unstable, learnt nothing or did not finish")
     return " ".join(f"{sentence}." for sentence in sentences)
+
+
+def _describe_evaluated(ranking: Ranking) -> str:
+    runs_by_metric: dict[str, list[Run]] = {}
+    for standings in ranking.workloads:
+        runs = runs_by_metric.setdefault(standings.measure.metric.partition(" ")[2], [])
+        runs += [run for place in standings.places for run in place.entry.runs]
+    return " or ".join(dict.fromkeys(describe_evaluated(runs, name) for name, runs in runs_by_metric.items() if runs))
 
 
 def _find_shared_conditions(ranking: Ranking) -> dict[str, str]:
@@ -116,7 +143,7 @@ def _describe_selection(ranking: Ranking, names: Names) -> Iterator[str]:
         yield f"The settings{' of tunings' if swept else ''} were {chosen}, and then run with other seeds"
     if keys := dict.fromkeys(key for selection in swept for key in selection.keys):
         count = name_count((selection.tried for selection in swept), "setting")
-        titles = listed((names.labels.get(f"{key}=", key).removesuffix("=") for key in keys), 6)
+        titles = listed((names.labels.get(f"{key}=", title_key(key)).removesuffix("=") for key in keys), 6)
         yield (
             f"Each {'other cell' if has_tuned else 'cell'} is the best of {count} of {titles}, chosen by this value "
             "with the same seeds and data, which is optimistic"

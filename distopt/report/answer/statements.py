@@ -10,6 +10,7 @@ from distopt.analysis.verdicts import Verdict
 from distopt.report.answer.wording import join_clauses, join_names, name_workload
 from distopt.report.decimals import format_means, format_medians
 from distopt.report.labels import Names
+from distopt.schema.costs import COSTS, TIME
 
 NAMED = 4  # contenders whose gaps a statement gives one by one
 #: what is said of one contender, and of several
@@ -19,6 +20,7 @@ SETBACKS = {
     Setback.MISSED: ("misses the target", "miss the target"),
     Setback.DIVERGED: ("diverges", "diverge"),
     Setback.NO_RESULT: ("has runs without a result", "have runs without a result"),
+    Setback.SILENT: ("sends nothing, and is not ranked", "send nothing, and are not ranked"),
 }
 
 
@@ -53,9 +55,30 @@ def describe_top(standings: Standings, names: Names) -> list[str]:
         margin = f"{100 * (MARGIN - 1):.0f} %" if standings.measure.is_timed else margin
         sentences.append(f"Level, within {margin}: {_name_rivals(level, standings.measure, names)}")
     if still_open := _list_rivals(standings, Verdict.OPEN):
-        quality = "fast" if standings.measure.is_timed else "good"
-        sentences.append(f"Open: {_name_rivals(still_open, standings.measure, names)} may be as {quality}")
+        measure = standings.measure
+        quality = "be as good" if not measure.is_timed else "be as fast"
+        if measure.is_timed and measure.axis != TIME:
+            quality = f"need as few {COSTS[measure.axis].noun}"
+        rivals = _name_rivals(still_open, measure, names)
+        sentences.append(f"Open: {rivals} may {quality}; {_suggest_evidence(still_open, measure)}")
     return sentences
+
+
+def _suggest_evidence(places: Sequence[Place], measure: Measure) -> str:
+    """Return what may decide open verdicts: the seeds with which their present differences would, if any do."""
+    searches = places[0].entry.selection.searches
+    if not places[0].entry.seeds:  # pooled over workloads
+        return "more seeds may decide"
+    if seeds := max(place.gap.deciding_pairs for place in places) // max(searches, 1):
+        return f"final_seeds={seeds} may decide" if searches else f"{seeds} seeds may decide"
+    if searches:
+        return "more trials may decide, but hardly more seeds"
+    return f"more {'evaluations' if measure.is_timed else 'seeds'} may decide"
+
+
+def _name_factor(measure: Measure) -> tuple[str, str]:
+    """Return the words around a ratio of costs, as in `take 2.1 times as long`."""
+    return ("take", "as long") if measure.axis == TIME else ("need", f"as many {COSTS[measure.axis].noun}")
 
 
 def _list_rivals(standings: Standings, verdict: Verdict) -> list[Place]:
@@ -91,14 +114,15 @@ def _describe_special_cases(standings: Standings, names: Names) -> Iterator[str]
 
 
 def _describe_gaps(places: Sequence[Place], measure: Measure, names: Names) -> str:
+    verb, extent = _name_factor(measure)
     if len(places) > NAMED:
         least, *_, most = sorted(places, key=lambda place: abs(place.gap.interval.value))
         sizes = f"{_format_size(least, measure)} to {_format_size(most, measure)}"
-        gaps = f"take {sizes} times as long" if measure.is_timed else f"end {sizes} {_name_side(most)}"
+        gaps = f"{verb} {sizes} times {extent}" if measure.is_timed else f"end {sizes} {_name_side(most)}"
         return f"{_name_places(places, names, in_sentence=True)} {gaps}"
     first, *others = places
     gap = _format_gap(first, measure)
-    predicate = f"takes {gap} as long" if measure.is_timed else f"ends {gap}"
+    predicate = f"{verb}s {gap} {extent}" if measure.is_timed else f"ends {gap}"
     clauses = [f"{_name_places([first], names, in_sentence=True)} {predicate}"]
     for place in others:
         clauses.append(f"{_name_places([place], names, in_sentence=True)} {_format_gap(place, measure)}")
@@ -155,7 +179,7 @@ def _describe_setbacks(standings: Standings, names: Names) -> Iterator[str]:
         if not places:
             continue
         sentence = f"{_name_places(places, names)} {singular if len(places) == 1 else plural}"
-        yield sentence + _describe_ends(places) if standings.measure.is_timed else sentence
+        yield sentence + _describe_ends(places) if standings.measure.is_timed and places[0].is_ranked else sentence
 
 
 def _describe_ends(places: Sequence[Place]) -> str:

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 
 from distopt.analysis.standings import Measure, Ranking, Standings
 from distopt.report.labels import Names
+from distopt.schema.costs import COSTS, TIME, Axis
 
 
 def join_names(names: Sequence[str], most: int = 5) -> str:
@@ -40,12 +41,25 @@ def name_measure(measure: Measure) -> str:
     return f"{metric} {'≤' if measure.better == 'lower' else '≥'} {measure.target:.4g}"
 
 
+def name_cost(axis: Axis) -> str:
+    """Return the heading of the cost to a target."""
+    return "time to hold (s)" if axis == TIME else f"{COSTS[axis].noun} to hold"
+
+
+def find_shared_cost(ranking: Ranking) -> Axis | None:
+    """Return the cost of all workloads with a target, if they have the same."""
+    axis, *others = {each.measure.axis for each in ranking.workloads if each.measure.is_timed} or {TIME}
+    return None if others else axis
+
+
 def name_own_measure(standings: Standings, ranking: Ranking) -> str:
     """Return the part of a workload's measure that the title of its table cannot give, such as `(≥ 0.95)`."""
     measures = [other.measure for other in ranking.workloads]
+    measure = standings.measure
+    if measure.is_timed and not find_shared_cost(ranking):
+        return f"({COSTS[measure.axis].noun} to {name_measure(measure)})"
     if len(set(map(name_measure, measures))) == 1:
         return ""
-    measure = standings.measure
     if name_shared_metric(ranking):
         measure = measure._replace(metric="")
     return f"({name_measure(measure).strip() or ('no target' if measure.is_timed else 'final')})"

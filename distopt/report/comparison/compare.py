@@ -16,6 +16,7 @@ from distopt.analysis.comparison.compare import (
 from distopt.analysis.comparison.presets import warn_of_group
 from distopt.analysis.comparison.sources import Source, gather
 from distopt.analysis.comparison.target import default_target
+from distopt.schema.costs import Axis
 
 __all__ = ["Comparison", "choose", "compare", "compare_runs", "default_target", "efficiencies", "stored_split"]
 
@@ -28,6 +29,7 @@ def compare(
     metric: str | None = None,
     split: str | None = None,
     trials: bool = False,
+    cost: Axis | None = None,
 ) -> pd.DataFrame:
     """Compare runs, or the runs at and below folders: one row per configuration, seeds taken together.
 
@@ -48,7 +50,7 @@ def compare(
     for a run that explodes and ends on the wrong side of the target; it may be late by `time_resolution_s`.
     `lost_target` is true if at least half of the seeds reached the target, but have not held it. `hold_rate` is the
     share of seeds that hold it. `health` is converged, still improving, past its best, unstable, learnt nothing or
-    no verdict.
+    no verdict. `updates_to_hold`, `bytes_to_hold` and the like are the other costs until that time.
     Last comes a column for each setting that varies, named as in an override: `optimizer`, `local.learning_rate`.
 
     A tuning is a group of its own, with a row per optimizer and workload. Its metric, target and times are those of
@@ -63,14 +65,15 @@ def compare(
             as accuracy.
         split: `validation` or `train`; by default validation where it exists. `test` is another name for it.
         trials: show all runs of a tuning as ordinary runs.
+        cost: what chooses a reference and ranks a tuning, such as `bytes`; by default that of the runs' command.
 
     Raises:
         ResultsError: a folder cannot be read, there is no run, the reference fits no configuration, or an argument
             is not one of those above.
     """
-    check_arguments(reference, target, metric, split)
+    check_arguments(reference, target, metric, split, cost)
     found = gather(runs, trials=trials).whole()
-    comparison = compare_runs(found, reference=reference, target=target, metric=metric, split=split)
+    comparison = compare_runs(found, reference=reference, target=target, metric=metric, split=split, cost=cost)
     for warning in dict.fromkeys(filter(None, map(warn_of_group, comparison.groups))):
         warnings.warn(warning, stacklevel=2)
     return comparison.rows

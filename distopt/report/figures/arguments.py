@@ -7,7 +7,6 @@ from functools import cache, partial
 from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.comparison.varied import find_setting, name_setting, read_varied_settings
 from distopt.errors import ResultsError
-from distopt.metrics.convergence import AXES
 from distopt.report.comparison.compare import stored_split
 from distopt.report.figures.curves import is_score
 from distopt.report.figures.headings import Drawings, collect_headings
@@ -15,6 +14,7 @@ from distopt.report.figures.looks import choose_palette
 from distopt.report.figures.options import Options, current, using
 from distopt.report.figures.style import COLUMN, PAGE, styled
 from distopt.report.labels import choose_names, own_labels
+from distopt.schema.costs import AXES
 
 INCHES = (2.5, 20)  # the range of widths
 

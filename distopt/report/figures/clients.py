@@ -10,7 +10,6 @@ from matplotlib.ticker import PercentFormatter
 from distopt.analysis.comparison.grouping import Configuration
 from distopt.errors import ResultsError
 from distopt.metrics import convergence
-from distopt.metrics.convergence import Axis
 from distopt.records import CLIENT_MEAN, CLIENTS, WORST_TENTH, Metric
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import appearance
@@ -18,6 +17,7 @@ from distopt.report.figures.progress import format_x_axis, run_curve, select_vis
 from distopt.report.figures.ranges import select_stable
 from distopt.report.figures.style import PAGE, add_caption, add_legend, fit_values, legend_height, row_of, wide
 from distopt.runs.results import Run
+from distopt.schema.costs import Axis
 from distopt.system.files.untrusted import BROKEN, read_csv, reason
 
 LINES = {CLIENT_MEAN: ("-", "mean over clients"), WORST_TENTH: (":", "worst tenth")}

@@ -21,7 +21,7 @@ LEGEND = (
 )
 
 
-def map_figure(rows: pd.DataFrame) -> Figure | None:
+def map_figure(rows: pd.DataFrame, cost: str = "time") -> Figure | None:
     """Draw the table of `distopt.analysis.study.clusters.tabulate_tiers`; None without two optimizers."""
     rows = rows.assign(log=rows["slowdown"].astype(float).map(np.log))
     own = rows.groupby("optimizer").agg(family=("family", "first"), log=("log", "mean"))
@@ -38,7 +38,7 @@ def map_figure(rows: pd.DataFrame) -> Figure | None:
     axes.set_xticks(range(len(clusters)), [*map(_heading, rows.drop_duplicates("cluster").to_dict("records"))])
     axes.set_yticks(range(len(order)), [wrap(name, 200) for name in order])
     _name_families(axes, [*own["family"]])
-    axes.set_title("time to target relative to the cluster's best")
+    axes.set_title(f"{cost} to target relative to the cluster's best")
     axes.tick_params(length=0)
     axes.grid(False)
     figure.supxlabel(LEGEND, fontsize=7, color="0.35")

@@ -8,13 +8,13 @@ from matplotlib.axes import Axes
 
 from distopt.analysis.comparison.grouping import Configuration
 from distopt.metrics import convergence
-from distopt.metrics.convergence import Axis
 from distopt.records import CONSENSUS, MEAN_REPLICA, WORST_REPLICA
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import appearance
 from distopt.report.figures.progress import format_x_axis, run_curve, select_visible
 from distopt.report.figures.ranges import select_stable
 from distopt.report.figures.style import COLUMN, PAGE, add_caption, add_legend, legend_height, row_of, wide
+from distopt.schema.costs import Axis
 
 STEEP = 30  # above this ratio of the largest distance to the 0.1 quantile the axis is logarithmic
 

@@ -1,6 +1,6 @@
 """The convergence figure: any metric of the runs over any measure of their progress, all runs in one."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 from itertools import product
 from typing import Any, NamedTuple
@@ -9,11 +9,12 @@ import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.lines import Line2D
 
+from distopt.analysis.comparison.experiment import GLOBAL_MODEL, describe_evaluated
 from distopt.analysis.comparison.grid import split_by_workload
 from distopt.analysis.comparison.grouping import Configuration, split_name
 from distopt.metrics import convergence
-from distopt.metrics.convergence import Array, Axis, Curve
-from distopt.records import CLIENT_MEAN, WORST_TENTH, Metric
+from distopt.metrics.convergence import Array, Curve
+from distopt.records import Metric, split_prefix
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import choose_method_looks, space_markers
 from distopt.report.figures.options import Look, current
@@ -36,6 +37,7 @@ from distopt.report.figures.style import (
     wrap_heading,
 )
 from distopt.runs.results import Run
+from distopt.schema.costs import Axis
 
 THICK: dict[str, Any] = {"linewidth": 1.9, "markersize": 4}
 LINES = ("-", "--")
@@ -59,6 +61,16 @@ class Workload(NamedTuple):
     target: Target | None = None  # a dotted line
     focus: Limits | None = None  # narrows the axis of the target's metric
     leaders: Sequence[str] = ()  # the labels of thick lines
+
+
+class Panel(NamedTuple):
+    """What a row of panels shows."""
+
+    metric: Metric
+    splits: Sequence[str]
+    x: Axis
+    values: Array  # that its vertical axis holds, see `select_range`
+    is_first: bool = True  # the user's limits are for this one
 
 
 def convergence_figure(
@@ -90,33 +102,45 @@ def draw_curves(
     notes = [*notes, *_list_absent(workloads, drawn)]
     legend = _legend(drawn, looks, max(shown.values(), key=len))
     figure, panels = _lay_out(len(shown), len(workloads), [str(entry.get_label()) for entry in legend])
-    select_range = cache(_select_range)
+    select_cached = cache(select_range)
     for axes, ((metric, splits), workload) in zip(panels, product(shown.items(), workloads), strict=True):
-        title, members, peers, target, focus, leaders = workload
-        values = select_range(tuple(run for each in peers for run in each.runs), metric, (*splits,), x, target, focus)
-        for i, configuration in enumerate(each for each in members if each in drawn):
-            shade, mark, _ = looks[configuration.label]
-            emphasis = THICK if configuration.label in leaders else {}
-            for split, line in zip(splits, LINES, strict=False):
-                look = {"color": shade, "linestyle": line, "marker": mark, "markevery": space_markers(i, len(members))}
-                _draw(axes, configuration, metric.name, split, x, look | emphasis)
-        axes.set_title(wrap_heading(title, 30), loc="left")
-        name = f"{split_name(runs, splits[0])} {metric.name}" if current().split in splits else metric.name
-        name = f"1 − {name}" if _as_error(metric.name) else name
-        axes.set_ylabel(name_axis(f"{name} ({metric.unit})" if metric.unit else name, metric.name))
-        format_x_axis(axes, x, runs)
-        _fit_range(axes, values, metric)
-        apply_y_options(axes, values, name, with_limits=metric == next(iter(shown)))
-        if target and target.metric.name == metric.name and np.isfinite(target.value):
-            height = 1 - target.value if _as_error(metric.name) else target.value
-            axes.axhline(height, color="0.3", linestyle=":", linewidth=0.8)
-            notes.append(f"dotted: target {target.value:.4g}")
-        if splits == [LOGGED]:
-            notes.append(f"{metric.name}: mean over commits")
+        peers = tuple(run for each in workload.peers for run in each.runs)
+        values = select_cached(peers, metric, (*splits,), x, workload.target, workload.focus)
+        workload = workload._replace(members=[each for each in workload.members if each in drawn])
+        notes += draw_panel(axes, workload, Panel(metric, splits, x, values, metric == next(iter(shown))), looks)
     add_legend(figure, legend)
     repeated = any(len(configuration.finished) > 1 for configuration in configurations)
     add_caption(figure, configurations, " · ".join(["shade: range over seeds"] * repeated + [*dict.fromkeys(notes)]))
     return figure
+
+
+def draw_panel(axes: Axes, workload: Workload, panel: Panel, looks: Mapping[str, Look]) -> Iterator[str]:
+    """Draw the curves of one workload, and yield what the caption must say of them."""
+    (title, members, peers, target, _, leaders), (metric, splits, x, values, is_first) = workload, panel
+    runs = [run for configuration in peers for run in configuration.runs]
+    for i, configuration in enumerate(members):
+        shade, mark, _ = looks[configuration.label]
+        emphasis = THICK if configuration.label in leaders else {}
+        for split, line in zip(splits, LINES, strict=False):
+            look = {"color": shade, "linestyle": line, "marker": mark, "markevery": space_markers(i, len(members))}
+            _draw(axes, configuration, metric.name, split, x, look | emphasis)
+    axes.set_title(wrap_heading(title, 30), loc="left")
+    prefix, name = split_prefix(metric.name)
+    name = prefix.replace("_", " ") + name
+    name = f"{split_name(runs, splits[0])} {name}" if current().split in splits else name
+    name = f"1 − {name}" if _as_error(metric.name) else name
+    axes.set_ylabel(name_axis(f"{name} ({metric.unit})" if metric.unit else name, metric.name))
+    format_x_axis(axes, x, runs)
+    _fit_range(axes, values, metric)
+    apply_y_options(axes, values, name, with_limits=is_first)
+    if target and target.metric.name == metric.name and np.isfinite(target.value):
+        height = 1 - target.value if _as_error(metric.name) else target.value
+        axes.axhline(height, color="0.3", linestyle=":", linewidth=0.8)
+        yield f"dotted: target {target.value:.4g}"
+    if splits == [LOGGED]:
+        yield f"{metric.name}: mean over commits"
+    elif is_first and (evaluated := describe_evaluated(runs, metric.name)) != GLOBAL_MODEL:
+        yield f"evaluated: {evaluated}"
 
 
 def _lay_out(metrics: int, workloads: int, labels: Sequence[str]) -> tuple[Figure, list[Axes]]:
@@ -135,12 +159,12 @@ def _lay_out(metrics: int, workloads: int, labels: Sequence[str]) -> tuple[Figur
 
 def is_score(metric: str) -> bool:
     """Return whether the best value of a metric is 1."""
-    return metric.removeprefix("average_").removeprefix(CLIENT_MEAN).removeprefix(WORST_TENTH) in SCORES
+    return split_prefix(metric)[1] in SCORES
 
 
 def _choose_panels(runs: Sequence[Run], names: Sequence[str] | None, x: Axis) -> dict[Metric, list[str]]:
     """Return the metrics that have something to show, each with its splits."""
-    known = {metric.name: metric for run in runs for metric in run.metrics}
+    known = {metric.name: metric for run in runs for metric in (run.all_metrics if names else run.metrics)}
     splits = [s for s in ("validation", "train") if any((run.columns["split"] == s).any() for run in runs)]
     splits = [split for split in splits if split == current().split] or splits
     panels = {metric: splits for name, metric in known.items() if names is None or name in names}
@@ -194,7 +218,7 @@ def _draw(axes: Axes, runs: Configuration, metric: str, split: str, x: Axis, loo
             axes.plot(broken.x[-1:], broken.y[-1:], "X", color=look["color"], label=f"{runs.label} ({run.status})")
 
 
-def _select_range(
+def select_range(
     runs: Sequence[Run], metric: Metric, splits: Sequence[str], x: Axis, target: Target | None, focus: Limits | None
 ) -> Array:
     """Return the values, as they are drawn, that a metric's axis must hold. Unstable runs may leave the figure."""

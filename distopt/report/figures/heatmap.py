@@ -140,7 +140,7 @@ def _text(rows: pd.DataFrame, decades: bool, sign: str = "") -> Callable[[float]
     return lambda value: format(10**value if decades else value, form)
 
 
-def times_figure(found: Profiles, names: Sequence[str]) -> Figure | None:
+def times_figure(found: Profiles, names: Sequence[str], cost: str = "time") -> Figure | None:
     """Draw how many times as long as the fastest each optimizer needs on each workload, the best score on top.
 
     Of more than 20 optimizers those with the best scores are drawn. A dash where half of the runs or more never reach
@@ -149,6 +149,7 @@ def times_figure(found: Profiles, names: Sequence[str]) -> Figure | None:
     Args:
         found: the times.
         names: of the workloads.
+        cost: what the times are, if another cost takes their place.
     """
     if not len(found.costs):
         return None
@@ -163,7 +164,7 @@ def times_figure(found: Profiles, names: Sequence[str]) -> Figure | None:
     axes.xaxis.tick_top()
     axes.set_xticklabels(names, rotation=40, ha="left", rotation_mode="anchor")
     _bar(figure, image, [axes], lambda value: f"{2**value:.2g}")
-    told = "time to target relative to the fastest; –: not reached, or not run"
+    told = f"{cost} to target relative to the best; –: not reached, or not run"
     if len(order) > BEST:
         told += f"\nthe {BEST} best of {len(order)} optimizers"
     figure.supxlabel(told, fontsize=7, color="0.35")

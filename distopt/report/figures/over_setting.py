@@ -35,6 +35,7 @@ from distopt.report.figures.style import (
     wrap,
     wrap_heading,
 )
+from distopt.schema.costs import COSTS
 
 TIME = "time_to_target_s"
 TICK_GAP = 0.12  # of an axis: the least distance between the labels of two values
@@ -69,6 +70,9 @@ def read_result(
     values = rows.reindex(columns=list(names)).rename(columns=names).astype(float).reset_index(drop=True)
     values["order"] = rows[TIME_ORDER if column in (TIME, HELD) else FINAL_ORDER].to_numpy()
     metric, better = rows["metric"].iloc[0], rows["better"].iloc[0]
+    if cost := next((kind for kind in COSTS.values() if kind.column == column != HELD), None):
+        label = name_axis(f"{cost.noun} to hold {metric} {rows['target'].iloc[0]:.3g}", column)
+        return Result(label, "lower", is_time=True), values.assign(order=values["value"])
     if column in (TIME, HELD):
         if f"{TIME}_bound" in rows:  # a tuning's miss has its lower bound as the time
             values.loc[rows[f"{TIME}_bound"].notna().to_numpy(), "value"] = np.inf

@@ -20,7 +20,6 @@ from distopt.analysis.goal import Goal
 from distopt.analysis.standings import Ranking
 from distopt.compat.labels import read_label
 from distopt.errors import ResultsError, listed
-from distopt.metrics.convergence import AXES, Axis
 from distopt.metrics.edges import edges
 from distopt.records import ACCURACY, LOSS, Metric
 from distopt.report.comparison.compare import Comparison, compare_runs, efficiencies
@@ -54,6 +53,7 @@ from distopt.report.figures.timeline import timeline_figure
 from distopt.report.figures.traffic import traffic_figure
 from distopt.report.figures.tuned import named, tuned_figures
 from distopt.runs.results import Run
+from distopt.schema.costs import AXES, Axis
 from distopt.system.files.generated import GeneratedFile
 
 UNDATED = {".svg": {"Date": None}, ".pdf": {"CreationDate": None}}
@@ -109,11 +109,12 @@ def figures(
     sources: Sequence[Source],
     *,
     names: str | Sequence[str] | None = None,
-    x: str = "time",
+    x: str | None = None,
     metric: str | Sequence[str] | None = None,
     reference: str | None = None,
     target: float | None = None,
     trials: bool = False,
+    cost: Axis | None = None,
     **layout: Any,
 ) -> dict[str, Figure]:
     """Return the figures that `distopt plot` writes, by name; the one to look at first comes first.
@@ -121,13 +122,14 @@ def figures(
     Args:
         sources: runs, results of tunings, or folders.
         names: draw only these, such as `scaling`.
-        x: the axis of the convergence figures: time, updates, samples, tokens, epochs, bytes or bytes_up. Or a setting
-            that varies, such as `local.learning_rate`; only the figures over it are then drawn.
+        x: the axis of the convergence figures: time, updates, samples, tokens, epochs, bytes or bytes_up; by default
+            the cost. Or a setting that varies, such as `local.learning_rate`; only the figures over it are then drawn.
         metric: draw only this one, or these; also a column of the commits, such as one that a rule logs. Over a
             setting, also a column of `compare`, such as `time_to_target_s`.
         reference: as for `compare`.
         target: as for `compare`.
         trials: as for `compare`.
+        cost: as for `compare`.
         layout: `split`, `width`, `caption`, `labels`, `log_error`, `ylim`, `xscale` and `yscale`, like the flags of
             the command.
 
@@ -136,8 +138,8 @@ def figures(
     """
     metrics, wanted = ([each] if isinstance(each, str) else each for each in (metric, names))
     gathered = gather(sources, trials=trials).whole()
-    found, every = plan_figures(gathered, x, metrics, reference, target, layout.get("split"))
-    options = checked(found.groups, x, metrics, every, **layout)._replace(draws_empty=bool(wanted))
+    found, every = plan_figures(gathered, x, metrics, reference, target, layout.get("split"), cost=cost)
+    options = checked(found.groups, x or found.axis, metrics, every, **layout)._replace(draws_empty=bool(wanted))
     with using(options), matplotlib.rc_context(STYLE):
         drawn = {name: figure for name in wanted or every if name in every and (figure := draw_renamed(every[name]))}
         if absent := [name for name in wanted or () if name not in drawn]:
@@ -150,19 +152,21 @@ def figures(
 
 def plan_figures(
     sources: Sources,
-    x: str,
+    x: str | None,
     metrics: Sequence[str] | None,
     reference: str | None,
     target: float | None,
     split: str | None,
     say: Callable[[str], object] = lambda words: None,
+    cost: Axis | None = None,
 ) -> tuple[Comparison, Drawings]:
     """Return the comparison that figures show, and what draws each; raises ResultsError if x or a metric is absent."""
     metrics = resolve_metrics(sources.every, metrics) if metrics else None
     evaluated = select_evaluated(sources.every, metrics or ())
-    compare = partial(compare_runs, sources, reference=reference, split=split)
+    compare = partial(compare_runs, sources, reference=reference, split=split, cost=cost)
     comparison = compare(metric=evaluated[0] if evaluated else None, target=target)
-    key = resolve_setting(comparison, sources.every, x)
+    key = None if x is None else resolve_setting(comparison, sources.every, x)
+    x = x or comparison.axis
     check_metrics(comparison, metrics or (), over_setting=x not in AXES)
     drawings = _plan_over_progress(comparison, x, metrics, say) if x in AXES else {}
     if key is not None:
@@ -175,7 +179,7 @@ def plan_figures(
 def plan_first_figures(found: Comparison) -> list[Drawing]:
     """Return what draws the table of best settings: the first figure of each tuning, and the overviews."""
     tuned = [next(iter(tuned_figures(each).values())) for each in found.groups if each.tuning]
-    overviews = _plan_overviews(found, cache(found.rank), "time", None)
+    overviews = _plan_overviews(found, cache(found.rank), found.axis, None)
     return [*tuned, *([overviews[""]] if "" in overviews else overviews.values())]
 
 
@@ -228,7 +232,7 @@ def _plan_over_progress(
             own |= {name: partial(draw, each, rows) for name, draw in OVER_SETTINGS.items()}
         every |= {name + suffixes[i]: draw for name, draw in own.items()}
     plain = [] if any(each.tuning for each in found.groups) else [c for g in found.groups for c in g.configurations]
-    return every | {"profile": lambda: profile_figure(compute_common_profiles(parts), plain)}
+    return every | {"profile": lambda: profile_figure(compute_common_profiles(parts), plain, found.axis)}
 
 
 def _choose_shown(group: Group, goal: Goal, say: Callable[[str], object]) -> list[Configuration]:

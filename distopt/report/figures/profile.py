@@ -16,11 +16,12 @@ from distopt.report.figures.style import (
     add_legend,
     wide,
 )
+from distopt.schema.costs import COSTS, TIME, Axis
 
 LINES = 8
 
 
-def profile_figure(found: Profiles, configurations: Sequence[Configuration]) -> Figure | None:
+def profile_figure(found: Profiles, configurations: Sequence[Configuration], cost: Axis = TIME) -> Figure | None:
     """Draw for each optimizer the share of workloads on which it needs at most q times the time of the fastest.
 
     Of more than eight only those with the best scores have colours and names. None with fewer than two workloads.
@@ -51,7 +52,11 @@ def profile_figure(found: Profiles, configurations: Sequence[Configuration]) -> 
     axes.set_xticks([1, 1.5, 2, 3, 4])
     axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
     axes.xaxis.set_minor_locator(NullLocator())
-    axes.set(xlabel="time to hold, relative to the fastest", ylabel="fraction of workloads", ylim=(-0.03, 1.03))
+    axes.set(
+        xlabel=f"{COSTS[cost].noun} to hold, relative to the {'fastest' if cost == TIME else 'least'}",
+        ylabel="fraction of workloads",
+        ylim=(-0.03, 1.03),
+    )
     add_legend(figure, axes.get_legend_handles_labels()[0])
     add_caption(figure, configurations, f"{len(found.costs)} workloads; in brackets: score")
     return figure

@@ -2,16 +2,17 @@
 
 from collections.abc import Sequence
 
+import matplotlib.axis
 import numpy as np
 import pandas as pd
 from matplotlib.axes import Axes
 from matplotlib.ticker import EngFormatter, FuncFormatter, LogLocator, MaxNLocator, NullFormatter
 
-from distopt.metrics import convergence
-from distopt.metrics.convergence import Axis, Curve
+from distopt.metrics.convergence import Curve
 from distopt.report.figures.options import current
 from distopt.report.figures.style import name_axis
 from distopt.runs.results import Columns, Run
+from distopt.schema.costs import COSTS, Axis
 
 X_LABELS: dict[Axis, str] = {
     "samples": "samples processed by all workers",
@@ -48,17 +49,15 @@ def format_x_axis(axes: Axes, x: Axis, runs: Sequence[Run]) -> None:
     else:
         axes.set_xlim(left=0)
         axes.xaxis.set_major_locator(MaxNLocator(5))
-    if x in ("bytes", "bytes_up"):
-        axes.xaxis.set_major_formatter(EngFormatter(unit="B", sep=" "))
-    elif x in ("samples", "tokens", "updates"):
-        axes.xaxis.set_major_formatter(EngFormatter(sep=""))
+    format_cost_ticks(axes.xaxis, x)
 
 
-def has_axis(run: Run, x: Axis) -> bool:
-    """Return whether a run's progress can be measured in a unit: epochs need data, and tokens need text."""
-    if x == "epochs":
-        return bool(run.info.get("train_samples"))
-    return x != "tokens" or _count_sample_tokens(run) is not None
+def format_cost_ticks(axis: matplotlib.axis.Axis, cost: Axis) -> None:
+    """Write bytes and large counts with SI prefixes."""
+    if COSTS[cost].is_traffic:
+        axis.set_major_formatter(EngFormatter(unit="B", sep=" "))
+    elif cost in ("samples", "tokens", "updates"):
+        axis.set_major_formatter(EngFormatter(sep=""))
 
 
 def list_logged(run: Run) -> list[str]:
@@ -68,18 +67,11 @@ def list_logged(run: Run) -> list[str]:
 
 def run_curve(run: Run, metric: str, split: str, x: Axis) -> Curve:
     """Return a metric of a run over x, see `metrics.convergence.curve`; it is empty if the run lacks either."""
-    if not has_axis(run, x):
+    if not run.has_axis(x) or (split == LOGGED and (metric not in list_logged(run) or run.commits.empty)):
         return Curve(np.empty(0), np.empty(0))
     if split == LOGGED:
-        if metric not in list_logged(run) or run.commits.empty:
-            return Curve(np.empty(0), np.empty(0))
-        table, metric = _tabulate_logged(run.commits, metric), "value"
-        sent = run.count_bytes(table, run.commits)[x] if x in ("bytes", "bytes_up") else None
-    else:
-        table = run.columns
-        sent = run.sent if x == "bytes" else run.uploaded if x == "bytes_up" else None
-    sizes = {"train_samples": run.info.get("train_samples"), "sample_tokens": _count_sample_tokens(run)}
-    return convergence.curve(table, metric, split, x, sent=sent, **sizes)
+        return run.trace_metric("value", split, x, _tabulate_logged(run.commits, metric))
+    return run.trace_metric(metric, split, x)
 
 
 def select_visible(curve: Curve) -> Curve:
@@ -87,14 +79,6 @@ def select_visible(curve: Curve) -> Curve:
     if current().xscale != "log":
         return curve
     return Curve(curve.x[curve.x > 0], curve.y[curve.x > 0])
-
-
-def _count_sample_tokens(run: Run) -> int | None:
-    """Return the tokens that a sample counts for, as in a budget of `tokens`; None unless samples are texts."""
-    shape = run.info.get("shape")
-    if run.info.get("kind") == "tokens" and isinstance(shape, list) and shape and isinstance(shape[0], int):
-        return shape[0]
-    return None
 
 
 def _tabulate_logged(commits: pd.DataFrame, metric: str) -> Columns:

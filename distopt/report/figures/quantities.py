@@ -4,11 +4,11 @@ from collections.abc import Sequence
 
 from distopt.analysis.comparison.varied import find_setting, name_setting, read_varied_settings
 from distopt.errors import ResultsError, listed
-from distopt.metrics.convergence import AXES
 from distopt.report.comparison.compare import Comparison
-from distopt.report.figures.progress import has_axis, list_logged
+from distopt.report.figures.progress import list_logged
 from distopt.report.table import ENDS
 from distopt.runs.results import Run
+from distopt.schema.costs import AXES
 from distopt.tasks.metric_names import find_column
 
 MOST = 60  # names in a message
@@ -16,13 +16,13 @@ MOST = 60  # names in a message
 
 def resolve_metrics(runs: Sequence[Run], names: Sequence[str]) -> list[str]:
     """Return the columns of metrics that may be named as their authors wrote them, each once."""
-    columns = {metric.name for run in runs for metric in run.metrics}
+    columns = {metric.name for run in runs for metric in run.all_metrics}
     return list(dict.fromkeys(find_column(name, columns) for name in names))
 
 
 def select_evaluated(runs: Sequence[Run], names: Sequence[str]) -> list[str]:
     """Return the names that are metrics of the model, by which runs can be compared."""
-    columns = {metric.name for run in runs for metric in run.metrics}
+    columns = {metric.name for run in runs for metric in run.all_metrics}
     return [name for name in names if name in columns]
 
 
@@ -36,7 +36,7 @@ def resolve_setting(comparison: Comparison, runs: Sequence[Run], x: str) -> str 
     """
     varied = read_varied_settings(comparison.groups)
     if x in AXES:
-        if runs and not any(has_axis(run, x) for run in runs):
+        if runs and not any(run.has_axis(x) for run in runs):
             problem = "no run has data to pass over" if x == "epochs" else "no run trained on text"
             raise ResultsError(f"x={x}: {problem}; take x=samples")
         return x if x in varied else None
@@ -50,7 +50,7 @@ def resolve_setting(comparison: Comparison, runs: Sequence[Run], x: str) -> str 
 def check_metrics(comparison: Comparison, names: Sequence[str], *, over_setting: bool) -> None:
     """Raise ResultsError unless each name is a quantity that can be drawn over the chosen kind of axis."""
     runs = [run for group in comparison.groups for run in group.runs]
-    evaluated = [metric.name for run in runs for metric in run.metrics]
+    evaluated = [metric.name for run in runs for metric in run.all_metrics]
     unknown = [name for name in names if name not in evaluated]
     if not (unknown and runs):
         return

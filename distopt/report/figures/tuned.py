@@ -8,6 +8,7 @@ from textwrap import fill
 
 import numpy as np
 import pandas as pd
+from matplotlib import rc_context
 from matplotlib.axes import Axes
 from matplotlib.lines import Line2D
 from matplotlib.ticker import FuncFormatter, NullFormatter
@@ -15,14 +16,19 @@ from matplotlib.transforms import ScaledTranslation, Transform
 
 from distopt.analysis.comparison.experiment import describe_group
 from distopt.analysis.comparison.grouping import Configuration, Group
+from distopt.analysis.goal import Goal
 from distopt.analysis.standings import Ranking, Standings
-from distopt.analysis.tuning.outcome import TIME
+from distopt.analysis.tuning.outcome import name_cost_column
 from distopt.analysis.tuning.result import TuningResult
 from distopt.analysis.tuning.study_files import find_workload_name
+from distopt.compat.labels import read_label
 from distopt.report.answer.table import format_cells
+from distopt.report.figures.curves import Panel, Target, Workload, draw_panel, select_range
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import choose_looks
-from distopt.report.figures.options import Look, current
+from distopt.report.figures.options import Look, current, using
+from distopt.report.figures.overview import MOST_WORKLOADS, THIN_LINES, choose_focus
+from distopt.report.figures.progress import format_cost_ticks
 from distopt.report.figures.scaling import worker_axis
 from distopt.report.figures.style import (
     COLUMN,
@@ -39,6 +45,7 @@ from distopt.report.figures.style import (
     wrap_heading,
 )
 from distopt.report.table import ENDS
+from distopt.schema.costs import COSTS, TIME
 
 DODGE = 0.045  # inches between the lines of optimizers, so that equal ones stay visible
 ARROW = {"arrowstyle": "<-", "linewidth": 0.8, "shrinkA": 0, "shrinkB": 0}
@@ -71,10 +78,13 @@ def scaling_of(tuning: TuningResult, configurations: Sequence[Configuration] = (
     """Draw each optimizer's time to the target and its speed-up against workers; without a target, its final value.
 
     The speed-up is over the optimizer's own time with the fewest workers, so there is none if it missed there.
+    Only time has one. The last panel has the curves with the most workers.
     """
-    rows, timed = _values(tuning), tuning.goal.target is not None
-    counts, width = sorted({*rows["workers"]}), PAGE if timed else COLUMN
-    figure, panels = row_of(1 + timed, width, 2.8 + legend_height(tuning.optimizers, wide(width)))
+    rows, timed = _values(tuning), tuning.goal.target is not None and tuning.goal.axis == TIME
+    largest = [each for each in configurations if each.record is tuning.records[-1]]
+    counts, width = sorted({*rows["workers"]}), PAGE if timed or largest else COLUMN
+    figure, panels = row_of(1 + timed + bool(largest), width, 2.8 + legend_height(tuning.optimizers, wide(width)))
+    notes = _draw_chosen(panels.pop(), largest, tuning.optimizers, f"workers={counts[-1]}") if largest else []
     linear = _scale(panels[0], panels[1], rows, counts) if timed else []
     entries, unscaled = [], []
     looks = choose_looks(tuning.optimizers)
@@ -92,7 +102,9 @@ def scaling_of(tuning: TuningResult, configurations: Sequence[Configuration] = (
         entries.append(Line2D([], [], color="0.3", marker="x", linestyle="", label="missed" if timed else "no result"))
     if not timed:
         fit_values(panels[0], rows["value"], rows[["low", "high"]], log_if_steep=tuning.goal.lower)
-    panels[0].set_ylabel(fill(_axis(tuning), 38))
+    if tuning.goal.target is not None:
+        format_cost_ticks(panels[0].yaxis, tuning.goal.axis)
+    panels[0].set_ylabel(fill(_axis(tuning.goal), 38))
     for axes in panels:
         worker_axis(axes, counts)
         axes.set_xlim(counts[0] / (room := (counts[-1] / counts[0]) ** 0.07), counts[-1] * room)
@@ -103,6 +115,7 @@ def scaling_of(tuning: TuningResult, configurations: Sequence[Configuration] = (
         configurations,
         rows,
         *(f"{wrap(name)}: no speed-up, as its first point is missing" for name in unscaled),
+        *notes,
     )
     return figure
 
@@ -139,25 +152,51 @@ def _scale(times: Axes, speedups: Axes, rows: pd.DataFrame, counts: list[int]) -
 
 
 def ranking_of(tuning: TuningResult, configurations: Sequence[Configuration] = ()) -> Figure:
-    """Draw the table of best settings: a panel for each workload, in which each row has its interval and its cell."""
+    """Draw the table of best settings: a panel for each workload, with its rows' intervals, beside their curves."""
     titles = [find_workload_name(record.folder) or name for name, record in tuning.workloads.items()]
     ranking = Ranking.join([record.standings for record in tuning.records])
     labels, count = [wrap(name, 28) for name in ranking.contenders], len(ranking.workloads)
-    width = wide(PAGE if count > 1 else COLUMN + 0.06 * min(28, max(map(len, labels))))
-    columns = min(count, 2 if width >= 2 * COLUMN else 1)
-    rows = -(-count // columns)
-    height = 0.5 + 0.22 * len(labels) * max(label.count("\n") + 1 for label in labels)
+    has_curves = bool(configurations) and count <= MOST_WORKLOADS
+    width = wide(PAGE if count > 1 or has_curves else COLUMN + 0.06 * min(28, max(map(len, labels))))
+    panels = count * (1 + has_curves)
+    columns = min(panels, 2 if width >= 2 * COLUMN else 1)
+    rows = -(-panels // columns)
+    height = max(0.5 + 0.22 * len(labels) * max(label.count("\n") + 1 for label in labels), 2.1 * has_curves)
     figure = Figure(figsize=(width, 0.2 + 0.4 * current().caption + rows * height), layout="constrained")
-    for i, (standings, cells) in enumerate(zip(ranking.workloads, format_cells(ranking), strict=True)):
-        axes = figure.add_subplot(rows, columns, i + 1)
-        _draw_places(axes, standings, ranking.contenders, cells)
+    grid = figure.add_gridspec(rows, columns, width_ratios=[2, 1] if has_curves and columns == 2 else None)
+    notes = ["bold: leader"] * (len(labels) > 1)
+    for i, (record, cells) in enumerate(zip(tuning.records, format_cells(ranking), strict=True)):
+        axes = figure.add_subplot(grid[2 * i + 1 if has_curves else i])
+        _draw_places(axes, record.standings, ranking.contenders, cells)
         axes.set_yticks(range(len(labels)), labels)
-        axes.tick_params(axis="y", length=0, labelleft=i % columns == 0)
-        axes.set(ylim=(len(labels) - 0.5, -0.5), xlabel=_axis(tuning) if i >= count - columns else "")
+        axes.tick_params(axis="y", length=0, labelleft=has_curves or i % columns == 0)
+        axes.set(
+            ylim=(len(labels) - 0.5, -0.5), xlabel=_axis(record.goal) if has_curves or i >= count - columns else ""
+        )
         axes.set_title(wrap_heading(titles[i]), loc="left")
         axes.grid(False, axis="y")
-    _caption(figure, tuning, configurations, _values(tuning), *["bold: leader"] * (len(labels) > 1))
+        if has_curves and (own := [each for each in configurations if each.record is record]):
+            notes += _draw_chosen(figure.add_subplot(grid[2 * i]), own, ranking.contenders, titles[i])
+    if has_curves:
+        looks = zip(ranking.contenders, choose_looks(ranking.contenders), strict=True)
+        add_legend(figure, [Line2D([], [], color=look.color, marker=look.marker, label=name) for name, look in looks])
+    _caption(figure, tuning, configurations, _values(tuning), *dict.fromkeys(notes))
     return figure
+
+
+def _draw_chosen(axes: Axes, chosen: Sequence[Configuration], contenders: Sequence[str], title: str) -> list[str]:
+    """Draw the learning curves of the final runs on one workload, and return notes for the caption."""
+    assert chosen[0].record
+    goal = chosen[0].record.goal
+    members = [replace(each, label=read_label(each.name)) for each in chosen]
+    target = Target(goal.metric, np.nan if goal.target is None else goal.target)
+    workload = Workload(title, members, members, target, choose_focus(members, target, goal.split))
+    looks = dict(zip(contenders, choose_looks(contenders), strict=True))
+    with using(current()._replace(split=goal.split, xscale=current().xscale or "log")), rc_context(THIN_LINES):
+        runs = [run for each in members for run in each.runs]
+        values = select_range(runs, goal.metric, [goal.split], goal.axis, target, workload.focus)
+        notes = draw_panel(axes, workload, Panel(goal.metric, [goal.split], goal.axis, values), looks)
+        return ["curves: mean and range of the final runs", *notes]
 
 
 def _draw_places(axes: Axes, standings: Standings, contenders: Sequence[str], cells: Mapping[str, str]) -> None:
@@ -180,25 +219,29 @@ def _draw_places(axes: Axes, standings: Standings, contenders: Sequence[str], ce
     if standings.measure.is_timed and longest > 0:
         axes.set_xlim(0, 1.2 * np.clip(np.nan_to_num(numbers[:, 2]).max(), longest, 2 * longest))
     axes.locator_params(axis="x", nbins=4)
+    if standings.measure.is_timed:
+        format_cost_ticks(axes.xaxis, standings.measure.axis)
 
 
 def _values(tuning: TuningResult) -> pd.DataFrame:
     """Return the table's result as `value`, `low` and `high`; a row that has `missed` has at most a `bound`."""
-    table, name = tuning.table, "final" if tuning.goal.target is None else TIME
+    table, name = tuning.table, "final" if tuning.goal.target is None else name_cost_column(tuning.goal)
     rows = table.reindex(columns=[name + end for end in ("", *ENDS)]).set_axis(
         ["value", "low", "high", "bound"], axis=1
     )
     missed = ~np.isfinite(rows["value"]) | rows["bound"].notna()
+    missed &= [place.is_ranked for record in tuning.records for place in record.standings.places]
     rows = rows.assign(value=rows["value"].mask(missed), missed=missed)
     beyond = 100 * rows[["value", "bound"]].max().max()  # an open interval leaves the axes
     return rows.assign(high=rows["high"].replace(np.inf, beyond)).join(table[["optimizer", "workers"]])
 
 
-def _axis(tuning: TuningResult) -> str:
-    goal = tuning.goal
+def _axis(goal: Goal) -> str:
     if goal.target is None:
         return name_axis(goal.reported, goal.metric.name)
-    return name_axis(f"time to {goal.measure} {goal.target:.4g} (s)", "time")
+    return name_axis(
+        f"{COSTS[goal.axis].noun} to {goal.measure} {goal.target:.4g}" + " (s)" * (goal.axis == TIME), goal.axis
+    )
 
 
 def _caption(

@@ -1,25 +1,32 @@
 """The opening of the report: the table, statements and figure with which a comparison ends, and their details."""
 
+import math
 from base64 import b64encode
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from io import BytesIO
+from operator import attrgetter
 from typing import Any
 
 from distopt.analysis.comparison.compare import Comparison
 from distopt.analysis.comparison.grouping import Group
-from distopt.analysis.standings import Ranking
+from distopt.analysis.standings import Ranking, Standings
 from distopt.analysis.tuning.result import TuningResult
 from distopt.analysis.tuning.tuned import ranked
+from distopt.metrics.statistics import UNKNOWN
 from distopt.records import ACCURACY
 from distopt.report.answer.caption import write_caption
 from distopt.report.answer.caveats import list_caveats, list_details
 from distopt.report.answer.commands import list_commands
+from distopt.report.answer.screen import Rows, index_rows
 from distopt.report.answer.statements import list_pair_verdicts, list_statements
-from distopt.report.answer.table import format_ranking
+from distopt.report.answer.table import TextTable, format_ranking
+from distopt.report.answer.wording import find_shared_cost, name_cost, name_row, name_workload
+from distopt.report.decimals import format_costs
 from distopt.report.figures.plots import plan_first_figures
 from distopt.report.labels import Names, choose_names
 from distopt.report.table import text
 from distopt.schema.choices import descriptions, read_unsearched
+from distopt.schema.costs import COSTS, TIME
 from distopt.settings import flat, number
 
 
@@ -31,6 +38,7 @@ def list_answers(comparison: Comparison) -> list[dict[str, Any]]:
     if any(not standings.places[0].entry.selection.searches for standings in timed):
         rankings.append(comparison.rank(is_timed=False))
     first, *others = (_describe_ranking(ranking, names) for ranking in rankings)
+    first["costs"] = _tabulate_costs(timed, index_rows(comparison), names)
     for answer in others:
         answer["settings"] = [] if answer["settings"] == first["settings"] else answer["settings"]
         answer["caveats"] = [line for line in answer["caveats"] if line not in first["caveats"]]
@@ -44,11 +52,30 @@ def _describe_ranking(ranking: Ranking, names: Names) -> dict[str, Any]:
         "statements": list_statements(ranking.workloads, names),
         "caption": write_caption(ranking, names),
         "table": table,
-        "bold": [list(cell) for cell in table.bold],
         "pairs": list(list_pair_verdicts(ranking.workloads, names)) if len(ranking.contenders) > 2 else [],
         "settings": [list(pair) for pair in list_commands(ranking, names)],
         "caveats": list_details(list_caveats(ranking.workloads, names)),
     }
+
+
+def _tabulate_costs(workloads: Sequence[Standings], rows: Rows, names: Names) -> TextTable | None:
+    """Return the median of every cost for each row of the answer; the least of a workload is bold."""
+    found = [(each, place) for each in workloads for place in each.places if place.entry.runs in rows]
+    table = TextTable([""], [], [])
+    for standings, place in found:
+        parts = name_row(place.name, [standings], names), name_workload(standings, names)
+        table.rows.append([", ".join(filter(None, parts))])
+    for axis, kind in COSTS.items():
+        costs = [rows[place.entry.runs][kind.column] for _, place in found]
+        if all(map(math.isnan, costs)):
+            continue
+        for standings in filter(attrgetter("is_contested"), workloads):
+            own = {i: costs[i] for i, (each, _) in enumerate(found) if each is standings and 0 < costs[i] < math.inf}
+            table.bold.extend((i, len(table.headings)) for i, cost in own.items() if cost == min(own.values()))
+        table.headings.append(name_cost(axis))
+        for row, cell in zip(table.rows, format_costs([UNKNOWN._replace(value=c) for c in costs], axis), strict=True):
+            row.append(cell)
+    return table if table.headings[1:] else None
 
 
 def _ask_question(ranking: Ranking) -> str:
@@ -56,6 +83,8 @@ def _ask_question(ranking: Ranking) -> str:
     is_timed = all(measure.is_timed for measure in measures)
     if len(ranking.contenders) == 1:
         return "How soon is the target reached?" if is_timed else "How does training end?"
+    if is_timed and (axis := find_shared_cost(ranking)) != TIME:
+        return f"Which reaches the target with the {f'fewest {COSTS[axis].noun}' if axis else 'least cost'}?"
     if is_timed:
         return "Which optimizer reaches the target first?"
     if any(measure.is_timed for measure in measures):

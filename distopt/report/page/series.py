@@ -7,9 +7,10 @@ import numpy.typing as npt
 
 from distopt.analysis.comparison.grouping import Group, split_name
 from distopt.metrics import convergence
-from distopt.metrics.convergence import Array, Axis
+from distopt.metrics.convergence import Array
 from distopt.report.figures.progress import run_curve
 from distopt.runs.results import Run
+from distopt.schema.costs import AXES, Axis
 
 NUMBERS = 840_000  # of all curves of a page together, about 7 bytes each
 MOST, LEAST = 300, 24  # points of one curve
@@ -19,7 +20,8 @@ Series = dict[str, dict[str, dict[str, int]]]
 class Curves:
     """The curves of a page, as positions in `arrays`; equal arrays are stored once."""
 
-    def __init__(self, groups: Sequence[Group]) -> None:
+    def __init__(self, groups: Sequence[Group], compared: Sequence[str] = ()) -> None:
+        self._compared = compared  # metrics that get curves beside the runs' usual ones
         self.arrays: list[list[float | None]] = []
         self._places: dict[bytes, int] = {}
         self._thinned: dict[bytes, npt.NDArray[np.intp]] = {}
@@ -33,11 +35,9 @@ class Curves:
         y is the mean; low and high are the ends of the band, absent for a single run.
         """
         found: Series = {}
-        for metric in dict.fromkeys(each.name for run in runs for each in run.metrics):
+        for metric in dict.fromkeys([*(each.name for run in runs for each in run.metrics), *self._compared]):
             for split in convergence.SPLITS:
-                bands: dict[str, dict[str, int]] = {
-                    axis: self._band(runs, metric, split, axis) for axis in convergence.AXES
-                }
+                bands: dict[str, dict[str, int]] = {axis: self._band(runs, metric, split, axis) for axis in AXES}
                 if kept := {axis: band for axis, band in bands.items() if band}:
                     found[f"{split_name(runs, split)} {metric}"] = kept
         return found
@@ -65,7 +65,7 @@ def points_per_curve(single: int, bands: int) -> int:
 
     Per split and metric a band has four arrays for each axis; a single run has an x for each axis and one y.
     """
-    axes, metrics = len(convergence.AXES) - 1, len(convergence.SPLITS) * 2  # most runs have no tokens, and two metrics
+    axes, metrics = len(AXES) - 1, len(convergence.SPLITS) * 2  # most runs have no tokens, and two metrics
     arrays = metrics * (single * (axes + 1) + bands * axes * 4)
     return int(np.clip(NUMBERS // max(1, arrays), LEAST, MOST))
 

@@ -18,11 +18,10 @@ from distopt.search.study.file import Asked
 from distopt.search.tuning.conditions import conditions
 from distopt.search.tuning.contenders import Contender, name_function
 from distopt.search.tuning.protocol import reference_of
-from distopt.search.tuning.settings import Settings, read_settings
+from distopt.search.tuning.settings import SHARE, Settings, read_settings
 from distopt.search.tuning.workload import Workload, build_workload, enter_methods
 from distopt.settings import METHOD
 
-SHARE = "95%"  # of the reference's best, where no target is given
 SEEDS = 1000  # of a workload, apart from those of others, so that runs on different workloads are independent
 
 

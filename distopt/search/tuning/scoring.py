@@ -19,6 +19,7 @@ from distopt.runner.progress import current_progress
 from distopt.runner.sweep import FEW, NOT_STARTED, End, Sweep
 from distopt.runs import results
 from distopt.runs.results import Run
+from distopt.schema.costs import COSTS, TIME
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.economy import Economy
@@ -133,7 +134,8 @@ class Scorer:
         """Write a line with what a setting is worth to the log of trials."""
         contender, settings, goal, search, _ = self._task
         value = goal.value(scores)
-        told = f"{value:.4g}{'' if goal.target is None else ' s'}"
+        unit = "s" if goal.axis == TIME else COSTS[goal.axis].noun
+        told = f"{value:.4g}" if goal.target is None else f"{value:.4g} {unit}"
         if not np.isfinite(value):
             unscored = next(each for each in scores if each.ending != "scored")
             told = "unstable" if unscored.unstable and unscored.ending == "missed" else unscored.ending

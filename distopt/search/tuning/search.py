@@ -5,9 +5,10 @@ from collections.abc import Iterable, Sequence
 import numpy as np
 from rich.console import Console
 
-from distopt.analysis.goal import SPAN, WHOLE_BUDGET, Goal, Score
+from distopt.analysis.goal import Goal, Score
 from distopt.analysis.tuning.tuned import SEARCHES, Trial, Tuned, ranked
 from distopt.runner.executor.interface import Interrupted
+from distopt.schema.costs import TIME
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
 from distopt.search.tuning.edges import list_edges
 from distopt.search.tuning.proposals import Proposal
@@ -96,15 +97,19 @@ class Search:
             is_lucky = score.unstable and score.ending == "scored"
             return score._replace(value=self._goal.worst, ending="missed") if is_lucky else score
 
-        made = self._spend([setting.merge(WHOLE_BUDGET) for setting in asked], seeds, self._goal)
+        made = self._spend([setting.merge(self._goal.whole_budget) for setting in asked], seeds, self._goal)
         return [tuple(map(judge_score, scores)) for scores in made]
 
     def _deadline(self) -> float | None:
-        """Return the time by which a trial must be at the target; None before one has reached it in every seed."""
+        """Return the time by which a trial must be at the target; None before one has reached it in every seed.
+
+        Another cost sets no deadline, since a slower trial may still be the cheapest.
+        """
         times = [max(each.value for each in trial.scores) for trial in self.trials.values()]
-        if self._goal.target is None or not np.isfinite(fastest := min(times, default=np.inf)):
+        fastest = min(times, default=np.inf)
+        if self._goal.target is None or self._goal.axis != TIME or not np.isfinite(fastest):
             return None
-        return self._slack * max(fastest, (self._goal.horizon or 0) / SPAN)
+        return self._slack * max(fastest, self._goal.earliest)
 
     def finalists(self, trials: Iterable[Trial]) -> list[Trial]:
         """Return the best trials of those that are scored in most seeds."""
@@ -151,7 +156,7 @@ class Search:
 
     def measure(self, asked: Sequence[Overrides], first: int, count: int, part: str) -> list[Trial]:
         """Return some settings with `count` seeds from number `first` on, on a part of the held-out samples."""
-        limits = WHOLE_BUDGET if self._goal.lasting else self._goal.stop_early(None)
+        limits = self._goal.whole_budget if self._goal.lasting else self._goal.stop_early(None)
         limited = [setting.merge(limits) for setting in asked]
         made = self._scorer.scores(limited, self._seeds(first, count), self._goal, part)
         return [*map(Trial, asked, made)]

@@ -13,7 +13,7 @@ from distopt.datasets.constant import (
     score_mean,
 )
 from distopt.datasets.dataset import Dataset, Samples, length
-from distopt.records import AVERAGE, Kind
+from distopt.records import Kind, split_prefix
 
 MOST = 100_000  # samples that are looked at
 
@@ -34,7 +34,7 @@ def trivial(data: Dataset | None, metric: str) -> tuple[float, str] | None:
     held_out = data.validation if length(data.validation) else data.train
     train, test = (_read_targets(samples, data.kind) for samples in (data.train, held_out))
     predictor, name = PREDICTORS[data.kind]
-    value = predictor(train, test, data.classes).get(metric.removeprefix(AVERAGE))
+    value = predictor(train, test, data.classes).get(split_prefix(metric)[1])
     return None if value is None else (float(value), name)
 
 

@@ -10,16 +10,17 @@ from distopt.errors import ConfigError, listed
 from distopt.models.norms import BATCHED
 from distopt.optimizers import local
 from distopt.optimizers.local.names import MATRICES, matches
-from distopt.records import ACCURACY
+from distopt.records import ACCURACY, split_prefix
 from distopt.rules import BARRIER, DistributedOptimizer, Seat
 from distopt.rules.layout import Layout
 from distopt.runs.schema import are_metrics
+from distopt.schema.costs import refuse_cost
 from distopt.settings import flat
 from distopt.tasks import Task
 from distopt.tasks.metric_names import find_column
 from distopt.training.checks.support import conflicts, require
-from distopt.training.pipeline.averaging import metrics_of
 from distopt.training.plan import per_client
+from distopt.training.plan.evaluations import index_metrics
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import shapes
 from distopt.training.spec.inputs import Inputs
@@ -157,6 +158,8 @@ def _of_settings(spec: RunSpec, data: Dataset | None, task: Task, optimizer: Dis
     problems += _out_of_rounds(spec, optimizer) if optimizer.worker.sends == "periodic" else []
     problems += conflicts(spec.config, optimizer.synchrony)
     problems += _too_many(spec.recipe, task) + _indivisible(spec.inputs, data)
+    has_text = data is not None and data.kind == "tokens"
+    problems += filter(None, [refuse_cost(spec.limits.evaluation.cost, has_data=data is not None, has_text=has_text)])
     if data and spec.inputs.is_resident is False and optimizer.worker.steps.passes:
         problems.append(
             f"dataset.resident=false: optimizer={spec.recipe.optimizer.name} passes over portions of the data, which "
@@ -253,13 +256,12 @@ def _odd_metrics(inputs: Inputs, task: Task) -> list[str]:
 
 def _unknown_goals(spec: RunSpec, task: Task, optimizer: DistributedOptimizer) -> list[str]:
     """Return a problem for each criterion that no evaluation can meet, or that lacks a target."""
-    beside = *metrics_of(spec.recipe, task.metrics), *per_client.metrics_of(spec, optimizer, task.metrics)
-    metrics = {metric.name: metric for metric in (*task.evaluated, *beside)}
+    metrics = index_metrics(spec, task, optimizer)
     stop, evaluation = spec.limits.stop, spec.limits.evaluation
     compared = find_column(evaluation.compared or task.evaluated[0].name, metrics)
     if compared not in metrics:
         return [f"metric={compared}: no such metric, model={spec.inputs.model.name} has {', '.join(metrics)}"]
-    if compared == ACCURACY.name and (evaluation.target or 0) > 1:
+    if split_prefix(compared)[1] == ACCURACY.name and (evaluation.target or 0) > 1:
         return [f"target={evaluation.target:g}: an accuracy is at most 1, for example 0.95"]
     if not stop.targets:
         ways = "set stop.accuracy, stop.loss, or stop.metric and stop.target"

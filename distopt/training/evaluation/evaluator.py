@@ -9,7 +9,7 @@ import jax.numpy as jnp
 import numpy as np
 import optax
 
-from distopt.records import AVERAGE, CONSENSUS, LOSS
+from distopt.records import AVERAGE, BEST_MEMBER, CENTER_NORM, CONSENSUS, LOSS, PENALTY
 from distopt.rules import Evaluated, Params
 from distopt.tasks import Batch, ModelState, Sums, Task
 from distopt.training.evaluation.evaluation_budget import are_replicas_due, choose_replica_stride
@@ -121,7 +121,7 @@ class Evaluator:
         members = len(jax.tree.leaves(params)[0]) if self._ensemble else 1
         state = self._state(params, members, given)
         norm, penalty, sums = self._computed(params, state)
-        penalties = {} if penalty is None else {"penalty": float(penalty)}
+        penalties = {} if penalty is None else {PENALTY.name: float(penalty)}
         away = self._away(params, members) if self._known else {}
         if self._averages:
             averaged = self._state(average, members, given)
@@ -151,7 +151,7 @@ class Evaluator:
                     **apart,
                     **away,
                     **{f"x{i}": float(x) for i, x in enumerate(point)},
-                    "center_norm": float(norm) / members**0.5,
+                    CENTER_NORM.name: float(norm) / members**0.5,
                     **penalties,
                 }
             )
@@ -231,7 +231,7 @@ class Evaluator:
         for name, better, *_ in self._task.metrics:
             members = measured.pop(f"{MEMBER}{name}")
             best[name] = members.min() if better == "lower" else members.max()
-        return best | measured | {f"best_member_{name}": value for name, value in best.items()}
+        return best | measured | {f"{BEST_MEMBER}{name}": value for name, value in best.items()}
 
 
 def _single(task: Task, params: Params, state: ModelState, batch: Batch) -> dict[str, Sums]:

@@ -2,11 +2,20 @@
 
 from typing import NamedTuple
 
-from distopt.records import Metric
+from distopt.records import (
+    AVERAGE,
+    BEST_MEMBER,
+    CENTER_NORM,
+    CLIENT_MEAN,
+    DISAGREEMENT,
+    PENALTY,
+    REPLICAS,
+    WORST_TENTH,
+    Metric,
+)
 from distopt.rules import DistributedOptimizer
 from distopt.tasks import Task
 from distopt.tasks.metric_names import find_column
-from distopt.training.pipeline import averaging
 from distopt.training.plan import per_client
 from distopt.training.plan.budget import Budget
 from distopt.training.plan.cadence import Cadence
@@ -31,6 +40,22 @@ class EvaluationBounds(NamedTuple):
     validation: int
 
 
+def index_metrics(spec: RunSpec, task: Task, optimizer: DistributedOptimizer) -> dict[str, Metric]:
+    """Return all that evaluations record, by column. A run can be ranked and stopped by each of these."""
+    prefixes = [""]
+    if optimizer.result and optimizer.result.members:
+        prefixes += [*(prefix for prefix, _ in task.combine), BEST_MEMBER]
+    if spec.recipe.average:
+        prefixes += [f"{AVERAGE}{prefix}" for prefix in prefixes]
+    if optimizer.peers and spec.limits.evaluation.of_replicas:
+        prefixes += REPLICAS
+    if per_client.wanted(spec, optimizer):
+        prefixes += [CLIENT_MEAN, WORST_TENTH]
+    prefixed = [metric.add_prefix(prefix) for prefix in prefixes for metric in task.metrics]
+    of_parameters = [CENTER_NORM, *[PENALTY] * bool(task.penalty), *[DISAGREEMENT] * bool(optimizer.peers)]
+    return {metric.name: metric for metric in (*task.evaluated, *prefixed, *of_parameters)}
+
+
 class EvaluationPlan(NamedTuple):
     """The metrics and the spacing of a run's evaluations, which follow from its other parts."""
 
@@ -42,15 +67,15 @@ class EvaluationPlan(NamedTuple):
 
     @property
     def metrics(self) -> tuple[Metric, ...]:
-        """What evaluations record: the metrics of the task, of an average of the center, and of the clients."""
-        of_average = averaging.metrics_of(self.spec.recipe, self.model.metrics)
+        """What summaries and figures show: the metrics of the task, of an average of the center, and of the clients."""
+        of_average = [metric.add_prefix(AVERAGE) for metric in self.model.metrics if self.spec.recipe.average]
         of_clients = per_client.metrics_of(self.spec, self.optimizer, self.model.metrics)
         return *self.model.evaluated, *of_average, *of_clients
 
     @property
     def goals(self) -> list[Goal]:
         """The values of metrics that end training."""
-        metrics = {metric.name: metric for metric in self.metrics}
+        metrics = index_metrics(self.spec, self.model, self.optimizer)
         targets = self.spec.limits.stop.targets
         return [Goal(metrics[find_column(target.metric, metrics)], target.value, target.key) for target in targets]
 

@@ -37,9 +37,9 @@ def wanted(spec: RunSpec, optimizer: DistributedOptimizer) -> bool:
 
 
 def metrics_of(spec: RunSpec, optimizer: DistributedOptimizer, metrics: Sequence[Metric]) -> tuple[Metric, ...]:
-    """Return what runs can be compared and stopped by: the clients' mean and worst tenth in the primary metric."""
+    """Return what summaries and figures show: the clients' mean and worst tenth in the primary metric."""
     prefixes = (CLIENT_MEAN, WORST_TENTH) if wanted(spec, optimizer) else ()
-    return tuple(metrics[0]._replace(name=f"{prefix}{metrics[0].name}") for prefix in prefixes)
+    return tuple(metrics[0].add_prefix(prefix) for prefix in prefixes)
 
 
 def owners(data: Dataset, shards: list[np.ndarray], scheme: str) -> dict[str, np.ndarray]:

@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from distopt.schema.costs import TIME, Axis
+
 
 class Length(NamedTuple):
     """The budget that counts, of those that are set."""
@@ -49,6 +51,7 @@ class EvaluationRequest(NamedTuple):
     requires_clients: bool  # the user has asked for them
     compared: str | None = None  # the metric by which a sweep ranks; None: the task's first
     target: float | None = None  # of that metric
+    cost: Axis = TIME  # to that target
 
 
 class Limits(NamedTuple):

@@ -50,7 +50,7 @@ SETTINGS = {
     "cluster.name": Setting(RESULTS, WORD, text=Text.NAME),
     "cluster.start_s": Setting(RESULTS, _NOT_NEGATIVE),
     "cluster.proxy_for": Setting(RESULTS, or_null(_sane(number(1))), absent=None),
-    "cluster.step.seconds": Setting(RESULTS, _POSITIVE),
+    "cluster.step.seconds": Setting(RESULTS, _POSITIVE, title="steps of {} s"),
     "cluster.step.accelerator": Setting(RESULTS, or_null(one_of(*ACCELERATORS, HERE)), absent=None),
     "cluster.step.mfu": Setting(RESULTS, _sane(number(0, 1, above=True)), absent=0.4),
     "cluster.step.law": Setting(RESULTS, one_of(*LAWS)),

@@ -120,7 +120,7 @@ def test_the_margin_is_a_round_number_of_at_most_one_percent(value, margin):
     ("gap", "sentence"),
     [
         (0.001, "Level, within 0.005: b ({} lower)."),
-        (0.005, "Open: b ({} lower) may be as good."),
+        (0.005, "Open: b ({} lower) may be as good; more trials may decide, but hardly more seeds."),
         (0.05, "Behind: b ends {} lower."),
     ],
 )

@@ -36,7 +36,7 @@ def test_a_stored_key_gives_its_fields_and_stays_the_key(key, optimizer, setting
 
 def test_a_value_that_looks_like_a_setting_stays_one_value():
     label = Label("agn", {"dataset.file": "a local=sgd.csv", "local.name": "muon"}, {"local.name": "local"})
-    assert Names().name_contender(label) == "AGN dataset.file=a local=sgd.csv, Muon"
+    assert Names().name_contender(label) == "AGN, Muon, file a local=sgd.csv"
     assert label.omit_settings(["dataset.file"]) == "agn local=muon"
 
 

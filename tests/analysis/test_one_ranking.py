@@ -72,7 +72,7 @@ def check_tables_and_sentences(comparison, costs, is_timed):
 
     answer = list_answers(comparison)[0 if is_timed else -1]
     assert answer["statements"] == [statement]
-    assert {answer["table"].rows[row][0] for row, _ in answer["bold"]} == leaders
+    assert {answer["table"].rows[row][0] for row, _ in answer["table"].bold} == leaders
     return statement
 
 

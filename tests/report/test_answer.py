@@ -91,7 +91,7 @@ def test_a_method_is_not_tied_with_itself(tmp_path):
         ),
         pytest.param(
             [search("adag", *[10] * 6), search("agn", 9, *[20] * 5)],
-            "Open: AGN may be as fast.",
+            "Open: AGN may be as fast; final_seeds=12 may decide.",
             id="faster with one seed",
         ),
     ],
@@ -171,7 +171,9 @@ def test_a_collapse_with_one_seed_is_not_called_level(tmp_path):
     for seed, final in enumerate([0.1, *[0.9] * 23]):
         write_run(tmp_path, "agn", 0.9, seed=seed)
         write_run(tmp_path, "adag", final, seed=seed)
-    assert read_statements(tmp_path, False) == ["AGN leads. Open: ADAG (0.033 lower) may be as good."]
+    assert read_statements(tmp_path, False) == [
+        "AGN leads. Open: ADAG (0.033 lower) may be as good; more seeds may decide."
+    ]
 
 
 def test_the_full_tables_of_several_groups_offer_one_longer_budget(tmp_path, capsys):
@@ -184,7 +186,7 @@ def test_a_lead_within_one_evaluation_may_be_none(tmp_path):
     for (name, step_s), seed in product((("adag", 0.1), ("agn", 0.102)), range(6)):
         rows = folders.evals(points=11, step_s=step_s)
         folders.write(tmp_path / f"{name}{seed}", settings=folders.config(name, seed=seed), eval_rows=rows)
-    assert read_statements(tmp_path) == ["ADAG leads. Open: AGN may be as fast."]
+    assert read_statements(tmp_path) == ["ADAG leads. Open: AGN may be as fast; more evaluations may decide."]
     assert "resolution" in read_caveats(tmp_path)
 
 

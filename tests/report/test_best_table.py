@@ -71,7 +71,7 @@ def test_each_cell_is_the_best_setting_with_its_interval(sweep, capsys):
 def test_the_best_is_bold_and_the_caption_says_how_it_was_chosen(sweep, capsys, format, bold):
     printed = " ".join(print_best(sweep, capsys, "--format", format).split())
     assert re.findall(bold, printed) == ["0.900", "0.950"]
-    assert "the best of 2 settings of local.learning_rate, chosen by this value" in printed.replace("\\_", "_")
+    assert "the best of 2 settings of inner learning rate, chosen by this value" in printed
 
 
 def test_the_report_has_the_same_table(sweep):

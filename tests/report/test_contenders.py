@@ -166,8 +166,8 @@ def test_final_values_are_compared_on_each_workload(tmp_path):
         for workers, name, final in ((4, "adag", 0.95), (4, "agn", 0.95), (8, "adag", 0.8), (8, "agn", 0.89)):
             write_run(tmp_path, name, final + 0.002 * seed * (1 + (final == 0.89)), seed=seed, workers=workers)
     assert read_statements(tmp_path, is_timed=False) == [
-        "workers=4: ADAG and AGN are tied.",
-        "workers=8: AGN wins. Behind: ADAG ends 0.0950 ± 0.0039 lower.",
+        "4 workers: ADAG and AGN are tied.",
+        "8 workers: AGN wins. Behind: ADAG ends 0.0950 ± 0.0039 lower.",
     ]
 
 
@@ -177,7 +177,7 @@ def test_only_the_rivals_that_cannot_be_ranked_are_said_to_be(tmp_path, capsys):
     assert "too far apart" not in read_table(tmp_path, capsys)
     for workers, name, arrival_s in ((8, "adag", 8), (8, "agn", 8), (16, "adag", 1), (16, "agn", 16)):
         write_run(tmp_path, name, arrival_s=arrival_s, rate=1, workers=workers)
-    assert "On workers=8 and workers=16: evaluations are too far apart" in read_table(tmp_path, capsys)
+    assert "On 8 workers and 16 workers: evaluations are too far apart" in read_table(tmp_path, capsys)
 
 
 def test_a_panel_takes_a_name_with_spaces_out_of_the_labels(tmp_path):

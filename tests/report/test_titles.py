@@ -84,11 +84,11 @@ def test_a_row_drops_what_all_rows_share_and_gives_the_share_of_top_k(tmp_path, 
         ("dataset.partition=dirichlet dataset.alpha=0.1", ["non-IID (Dirichlet α = 0.1)"]),
         ("compression=topk compression.count=7", ["top-7"]),
         ("compression=both", ["top-k 1 % commits and int8 replies"]),
-        ("compression=int8 compression.error_feedback=false", ["int8", "compression.error_feedback=false"]),
-        ("cluster=wan cluster.step.seconds=0.5", ["WAN", "cluster.step.seconds=0.5"]),
+        ("compression=int8 compression.error_feedback=false", ["int8", "no compression error feedback"]),
+        ("cluster=wan cluster.step.seconds=0.5", ["WAN", "steps of 0.5 s"]),
         ("local=sgd local.learning_rate=0.3", ["inner optimizer SGD", "learning rate 0.3"]),
         ("steps=1", ["1 step per worker"]),
-        ("label_smoothing=0.1 schedule=cosine", ["cosine decay", "label_smoothing=0.1"]),
+        ("label_smoothing=0.1 schedule=cosine", ["cosine decay", "label smoothing 0.1"]),
         ("evaluate.points=3 name=mine metric=loss", []),
     ],
 )
@@ -119,7 +119,7 @@ def test_a_caption_names_nothing_that_had_no_effect(tmp_path):
     names = choose_names(compare_runs(gather([tmp_path])).groups)
     assert [names.name_line(f"{name} workers=8") for name in ("sequential", "agn")] == [
         "Sequential SGD",
-        "AGN workers=8",
+        "AGN, 8 workers",
     ]
     assert {"8 workers", "non-IID (sorted by label)", "window 1"} <= set(beside)
 
@@ -191,7 +191,7 @@ def test_versions_of_a_file_are_told_apart_by_as_few_folders_as_possible(tmp_pat
     assert comparison.rows["optimizer"][0] == "/home/me/old/mine.py:mine", "the keys stay"
 
 
-@pytest.mark.parametrize(("workload", "title"), [({"optimizer.window": "2"}, ""), ({}, " optimizer.window=2")])
+@pytest.mark.parametrize(("workload", "title"), [({"optimizer.window": "2"}, ""), ({}, ", window 2")])
 def test_a_row_of_a_study_omits_a_setting_that_all_share(tmp_path, workload, title):
     searches = [search("agn", 0.9), search("local_sgd optimizer.window=2", 0.8)]
     record = Record(tmp_path, {"workers": "4", "launcher.name": "sim", **workload}, FINAL, searches)
@@ -220,9 +220,9 @@ OWN_DATA = {"name": "object", "factory": "/home/me/task.py:data"}
 @pytest.mark.parametrize(
     ("dataset", "key", "phrase"),
     [
-        ({"name": "csv", "file": "/home/me/rows.csv"}, "dataset.file", "dataset.file=rows.csv"),
+        ({"name": "csv", "file": "/home/me/rows.csv"}, "dataset.file", "file rows.csv"),
         (OWN_DATA | {"kind": "auto"}, "dataset.factory", "task.py:data"),
-        (OWN_DATA | {"kind": "numbers"}, "dataset.factory", "dataset.kind=numbers"),
+        (OWN_DATA | {"kind": "numbers"}, "dataset.factory", "kind numbers"),
     ],
     ids=["file", "function", "kind"],
 )
@@ -241,4 +241,4 @@ def test_a_caption_without_runs_drops_folders_and_hashes_but_no_part_of_a_name()
         "dataset.factory": "/home/me/task.py:data",
         "model.read_files": "a.json@0123abcd,me@20270104.json@4567abcd",
     }
-    assert describe_settings(conditions) == ["task.py:data", "model.read_files=a.json,me@20270104.json"]
+    assert describe_settings(conditions) == ["task.py:data", "read files a.json,me@20270104.json"]

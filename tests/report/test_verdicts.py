@@ -42,7 +42,7 @@ def test_an_unrelated_sweep_changes_no_verdict_and_gets_no_joint_profile(race):
     (before,) = read_statements(race)
     for name in ("downpour", "dynsgd"):
         write_run(race, name, 0.3, batch_size=64)
-    assert read_statements(race)[0] == f"batch_size=32: {before}"
+    assert read_statements(race)[0] == f"batch size 32: {before}"
     assert compare_runs(gather([race])).profile.empty
 
 

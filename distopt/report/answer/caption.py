@@ -39,7 +39,7 @@ def summarize_method(ranking: Ranking, names: Names, notes: Sequence[str] = ()) 
     """Return the line below a screen's title: the shared conditions, the statistics, and the choice of settings."""
     parts = [_describe_conditions(ranking, names), _describe_statistics(ranking)]
     if (evaluated := _describe_evaluated(ranking)) not in ("", GLOBAL_MODEL):
-        parts.insert(0, f"of {evaluated}")
+        parts.insert(0, f"evaluated: {evaluated}")
     selections = [place.entry.selection for place in ranking.places]
     if trials := _count_trials(ranking, names):
         parts.append(f"after {trials}")

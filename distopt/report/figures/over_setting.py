@@ -71,7 +71,7 @@ def read_result(
     values["order"] = rows[TIME_ORDER if column in (TIME, HELD) else FINAL_ORDER].to_numpy()
     metric, better = rows["metric"].iloc[0], rows["better"].iloc[0]
     if cost := next((kind for kind in COSTS.values() if kind.column == column != HELD), None):
-        label = name_axis(f"{cost.noun} to hold {metric} {rows['target'].iloc[0]:.3g}", column)
+        label = name_axis(f"{cost.noun} to hold {metric} {rows['target'].iloc[0]:.15g}", column)
         return Result(label, "lower", is_time=True), values.assign(order=values["value"])
     if column in (TIME, HELD):
         if f"{TIME}_bound" in rows:  # a tuning's miss has its lower bound as the time

@@ -230,7 +230,7 @@ def _values(tuning: TuningResult) -> pd.DataFrame:
         ["value", "low", "high", "bound"], axis=1
     )
     missed = ~np.isfinite(rows["value"]) | rows["bound"].notna()
-    missed &= [place.is_ranked for record in tuning.records for place in record.standings.places]
+    missed &= np.array([place.is_ranked for record in tuning.records for place in record.standings.places])
     rows = rows.assign(value=rows["value"].mask(missed), missed=missed)
     beyond = 100 * rows[["value", "bound"]].max().max()  # an open interval leaves the axes
     return rows.assign(high=rows["high"].replace(np.inf, beyond)).join(table[["optimizer", "workers"]])

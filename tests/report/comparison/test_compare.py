@@ -119,7 +119,7 @@ def test_intervals_over_seeds(tmp_path):
 def test_a_single_seed_has_no_interval(tmp_path):
     rows = compare([make(tmp_path, {"agn": [0.08], "adag": [0.04]})])
     ends = [column for column in rows if column.endswith(("_low", "_high"))]
-    assert len(ends) == 18
+    assert len(ends) == 30
     assert rows[[*ends, "p_value"]].isna().all(axis=None)
     assert rows["final"].notna().all()
 

@@ -85,7 +85,7 @@ def test_groups_are_panels_of_one_overview(tmp_path):
     for name, batch_size in product(("adag", "agn"), (4, 64)):
         write_run(tmp_path, name, batch_size=batch_size)
     figure = distopt.plot(tmp_path, names="overview", metric="loss", labels={"batch_size=4": "Small"})["overview"]
-    assert {axes.get_title("left") for axes in figure.axes} == {"Small", "batch_size=64"}
+    assert {axes.get_title("left") for axes in figure.axes} == {"Small", "batch size 64"}
 
 
 def test_of_many_contenders_the_overview_has_the_best(tmp_path):

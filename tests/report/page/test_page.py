@@ -68,10 +68,10 @@ def test_a_window_that_only_some_ran_is_theirs(tmp_path):
 
 def test_settings_that_one_optimizer_ran_alone_do_not_count(tmp_path):
     make(tmp_path, {("agn", 4): [0.08], ("agn", 16): [0.04]})
-    assert [answer["statements"] for answer in answers(tmp_path)] == [[], []]
+    assert answers(tmp_path)[0]["statements"][0].startswith("AGN (4 workers) leads.")
     make(tmp_path, {("adag", 4): [0.04]})
     assert answers(tmp_path)[0]["statements"] == [
-        "workers=4: AGN leads. Too few seeds for a verdict: ADAG takes 2.0 times as long."
+        "4 workers: AGN leads. Too few seeds for a verdict: ADAG takes 2.0 times as long."
     ]
 
 
@@ -81,9 +81,9 @@ def test_nobody_arrives_and_somebody_fails(tmp_path):
     folders.write(tmp_path / "lost", settings=folders.config("adag"), facts=facts, eval_rows=straight(0.01))
     folders.write(tmp_path / "more", settings=folders.config("adag", workers=16), eval_rows=straight(0.01))
     by_time, _ = answers(tmp_path, target=0.99)
-    assert by_time["statements"][1] == "workers=16: AGN and ADAG miss the target, ending at 0.4 and 0.1."
-    assert by_time["caveats"][0] == "ADAG on workers=4: the only run did not finish (failed)."
-    assert by_time["bold"] == []
+    assert by_time["statements"][1] == "16 workers: AGN and ADAG miss the target, ending at 0.4 and 0.1."
+    assert by_time["caveats"][0] == "ADAG on 4 workers: the only run did not finish (failed)."
+    assert by_time["table"].bold == []
 
 
 def test_a_setting_that_diverged_does_not_end_best(tmp_path):
@@ -146,7 +146,7 @@ def test_answers_and_filters_name_settings_as_labels_do(tmp_path):
     for i, (own, common) in enumerate([(1, 1), (1, 2), (2, 1)]):
         settings = {"optimizer": {"name": "adag", "decay": own}, "schedule": {"name": "steps", "decay": common}}
         folders.write(tmp_path / str(i), settings=folders.config() | settings)
-    assert answers(tmp_path)[0]["statements"][0].startswith("optimizer.decay=1 schedule.decay=1, ")
+    assert answers(tmp_path)[0]["statements"][0].startswith("Decay 1 (schedule decay 1), ")
     ((everything),) = group(load_all([tmp_path])[0])
     assert everything.configurations[0].label == "adag optimizer.decay=1 schedule.decay=1"
     assert set(facets(everything)) == {"optimizer.decay", "schedule.decay"}

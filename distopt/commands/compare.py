@@ -216,9 +216,9 @@ def _explicit(rows: "pd.DataFrame", labels: "Mapping[str, str]") -> dict[str, st
     split, _, metric = rows["metric"].iloc[0].replace("_", " ").partition(" ")
     headers = {name: f"{name} {split}\n{metric}" for name in ("final", "best")}
     for target in rows["target"].dropna().iloc[:1]:
-        headers["time_to_target_s"] = f"time (s) to\n{metric} {target:.4g}"
-        headers["time_to_hold_s"] = f"time (s) to hold\n{metric} {target:.4g}"
-        headers["updates_to_target"] = f"updates to\n{metric} {target:.4g}"
+        headers["time_to_target_s"] = f"time (s) to\n{metric} {target:.15g}"
+        headers["time_to_hold_s"] = f"time (s) to hold\n{metric} {target:.15g}"
+        headers["updates_to_target"] = f"updates to\n{metric} {target:.15g}"
     if references := [*dict.fromkeys(rows["reference"].dropna())]:
         against = f"vs. {relabel(join_references(references), labels)}"
         names = {"te_target": "TE (target)", "te_area": "TE (area)", "se_target": "SE", "difference": f"Δ {metric}"}

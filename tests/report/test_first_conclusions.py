@@ -1,5 +1,6 @@
 """What a sweep, its table, figures and report conclude from curves that are known."""
 
+import io
 import re
 import shlex
 from itertools import product
@@ -47,6 +48,27 @@ def test_the_default_target_is_held_by_all_healthy_runs_and_a_spike_is_marked(ra
         ["agn", "converged", 0.8, 4, 4, False, 6],
         ["downpour", "unstable", 0.8, 2, np.inf, True, 5],
     ]
+
+
+@pytest.mark.parametrize(
+    ("metric", "values", "arguments", "printed"),
+    [
+        ("accuracy", [0.1, 0.5, 33 / 35, 33 / 35], [], "0.9428"),
+        ("loss", [2, 1, 0.12341, 0.12341], [], "0.1235"),
+        ("loss", [2, 0.12345, 0.123412, 0.123412], [], "0.12342"),
+        ("accuracy", [0.1, 0.99995, 0.99996, 1], ["--target", "0.99996"], "0.99996"),
+    ],
+)
+def test_a_printed_target_is_the_one_that_gave_the_times(tmp_path, capsys, metric, values, arguments, printed):
+    for name in ("agn", "adag"):
+        settings = folders.config() | {"optimizer": {"name": name, "window": 5}}
+        rows = folders.evals(points=4, updates=60).assign(**{metric: np.repeat(values, 2)})
+        folders.write(tmp_path / name, settings=settings, eval_rows=rows)
+    assert main(["compare", str(tmp_path), "--metric", metric, *arguments]) == 0
+    assert set(re.findall(r"(?:[≤≥]|[<>]=) (\d[\d.]*\d)", capsys.readouterr().out)) == {printed}
+    assert main(["compare", str(tmp_path), "--metric", metric, *arguments, "--format", "csv"]) == 0
+    rows = pd.read_csv(io.StringIO(capsys.readouterr().out))
+    assert rows[["target", "time_to_hold_s"]].to_numpy().tolist() == [[float(printed), 4]] * 2
 
 
 def test_the_table_explains_what_it_shows_and_nothing_else(raced, capsys):

@@ -10,7 +10,7 @@ from distopt.analysis.comparison.grid import Key, identify_workload
 from distopt.analysis.comparison.rows import Measured
 from distopt.analysis.easier import NEAR
 from distopt.analysis.goal import HOLD
-from distopt.metrics.convergence import find_best_held
+from distopt.metrics.convergence import find_best_held, to_hold, to_target
 from distopt.runs.health import has_failed, has_lost_target
 from distopt.schema import BUDGETS
 
@@ -53,7 +53,24 @@ def default_target(measured: Sequence[Measured]) -> float:
                 healthy_costs.append(min(costs))
             else:
                 healthy_costs += costs + _list_leading_costs(attainments)
-    return measured[0].metric.sign * max(healthy_costs or failed_costs)
+    return _shorten_target(measured, max(healthy_costs or failed_costs))
+
+
+def _shorten_target(measured: Sequence[Measured], cost: float) -> float:
+    """Return a cost as a target, rounded to the easier side: to four digits, or as many more as change no time."""
+    sign, better = measured[0].metric.sign, measured[0].metric.better
+    curves = [curve for one in measured for curve in one.curves]
+
+    def list_times(target: float) -> list[tuple[float, float]]:
+        return [(to_target(curve, target, better), to_hold(curve, target, HOLD, better)) for curve in curves]
+
+    times = list_times(sign * cost)
+    rounded = (sign * _round_up(str(cost), digits) for digits in range(4, 16))
+    return next((target for target in rounded if list_times(target) == times), sign * cost)
+
+
+def _round_up(number: str, digits: int) -> float:
+    return float(Context(prec=digits, rounding=ROUND_CEILING).create_decimal(number))
 
 
 def choose_harder_target(rivals: Sequence[tuple[str, Measured]], target: float) -> float | None:
@@ -65,7 +82,7 @@ def choose_harder_target(rivals: Sequence[tuple[str, Measured]], target: float) 
     if len(costs) < 2:
         return None
     sign = rivals[0][1].metric.sign
-    cost = float(Context(prec=4, rounding=ROUND_CEILING).create_decimal(f"{sorted(costs.values())[1]:.7g}"))
+    cost = _round_up(f"{sorted(costs.values())[1]:.7g}", 4)
     return sign * cost if cost < sign * target - NEAR * abs(target) else None
 
 

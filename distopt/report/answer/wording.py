@@ -37,7 +37,7 @@ def name_measure(measure: Measure) -> str:
     metric = measure.metric.replace("_", " ")
     if measure.target is None or math.isnan(measure.target):
         return metric
-    return f"{metric} {'≤' if measure.better == 'lower' else '≥'} {measure.target:.4g}"
+    return f"{metric} {'≤' if measure.better == 'lower' else '≥'} {measure.target:.15g}"
 
 
 def name_own_measure(standings: Standings, ranking: Ranking) -> str:

@@ -76,7 +76,7 @@ def _describe_target(rows: pd.DataFrame) -> str:
     first = rows.iloc[0]
     if np.isnan(first["target"]):
         return f"{first['metric']}, no target, as no finished run has a value of this metric"
-    return f"{first['metric']}, target {'<=' if first['better'] == 'lower' else '>='} {first['target']:.4g}"
+    return f"{first['metric']}, target {'<=' if first['better'] == 'lower' else '>='} {first['target']:.15g}"
 
 
 def _explain_ratios(rows: pd.DataFrame, shown: pd.DataFrame) -> list[str]:

@@ -110,7 +110,7 @@ def draw_curves(
         if target and target.metric.name == metric.name and np.isfinite(target.value):
             height = 1 - target.value if _as_error(metric.name) else target.value
             axes.axhline(height, color="0.3", linestyle=":", linewidth=0.8)
-            notes.append(f"dotted: target {target.value:.4g}")
+            notes.append(f"dotted: target {target.value:.15g}")
         if splits == [LOGGED]:
             notes.append(f"{metric.name}: mean over commits")
     add_legend(figure, legend)

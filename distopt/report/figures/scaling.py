@@ -50,7 +50,7 @@ def scaling_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     right.set_yscale("log", base=2)
     scale_times(left, pd.concat(curves.values()))
     make_room_for_crosses(left, crossed, at_top=True)
-    target = f"{rows['metric'].iloc[0]} {rows['target'].iloc[0]:.3g}"
+    target = f"{rows['metric'].iloc[0]} {rows['target'].iloc[0]:.15g}"
     left.set(ylabel="time to hold the target (s)", title=f"target: {target}")
     right.set(ylabel=f"speed-up over {counts[0]:g} workers\n(time to hold)")
     for axes in (left, right):

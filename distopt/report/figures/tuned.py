@@ -198,7 +198,7 @@ def _axis(tuning: TuningResult) -> str:
     goal = tuning.goal
     if goal.target is None:
         return name_axis(goal.reported, goal.metric.name)
-    return name_axis(f"time to {goal.measure} {goal.target:.4g} (s)", "time")
+    return name_axis(f"time to {goal.measure} {goal.target:.15g} (s)", "time")
 
 
 def _caption(

@@ -190,7 +190,7 @@ function targetLine(target, logarithmic) {
     shapes: [{ type: "line", xref: "paper", x0: 0, x1: 1, y0: target, y1: target, line }],
     annotations: [{
       xref: "paper", x: 0, y: logarithmic ? Math.log10(target) : target, xanchor: "left", yanchor: "bottom", showarrow: false,
-      text: `target ${Number(target.toPrecision(4))}`, font: { color: variable("--muted"), size: 11 },
+      text: `target ${target}`, font: { color: variable("--muted"), size: 11 },
     }],
   };
 }

@@ -172,6 +172,11 @@ def short(name: str) -> str:
     return f"{file[0].stem}:{file[1]}" if file else name.removeprefix(f"{sources.MAIN}:")
 
 
+def name_choice(settings: Mapping[str, Any]) -> str:
+    """Return the short name of a group's choice. A data set from Python is named after its function."""
+    return short(settings["factory" if settings["name"] == "object" else "name"])
+
+
 def line_of(cause: BaseException | Callable[..., Any]) -> str:
     """Return ` (line 7 of mine.py)`: where the user's code raised an error, or defines a function; else nothing."""
     places: list[tuple[str, int | None]] = []

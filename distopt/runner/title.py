@@ -25,8 +25,8 @@ def describe_runs(experiments: Sequence[Experiment]) -> str:
 
 
 def _name_choices(config: Mapping[str, Any], *groups: str) -> str:
-    names = [config[group]["name"] for group in groups]
-    return " with ".join(plugins.short(name) for name in names if name != "none")
+    names = [plugins.name_choice(config[group]) for group in groups]
+    return " with ".join(name for name in names if name != "none")
 
 
 def _describe_budget(budget: Budget, local_epochs: float | None) -> str:

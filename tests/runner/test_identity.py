@@ -19,10 +19,14 @@ import distopt
 from distopt import plugins
 from distopt.analysis.comparison.grouping import group
 from distopt.analysis.comparison.sources import gather
+from distopt.analysis.goal import Goal
+from distopt.analysis.tuning.record import Record, workload_of
+from distopt.analysis.tuning.result import TuningResult
 from distopt.cli import main
 from distopt.config import combine, compose, contents, fingerprint, located, validate
 from distopt.config.identity import compute_former_fingerprint
 from distopt.errors import ResultsError
+from distopt.records import LOSS
 from distopt.runner.kept import ActiveRun
 from distopt.runner.sweep import Sweep
 from distopt.runs.moved import relocate
@@ -116,6 +120,14 @@ def move(monkeypatch):
         monkeypatch.chdir(Path.cwd().rename(Path.cwd().with_name(f"{name} {int(number) + 1}")))
 
     return move_project
+
+
+def test_a_data_set_from_python_is_named_after_its_function(capsys):
+    assert main(["run", *OWN.split(), "output=runs"]) == 0
+    assert " on task:data with task:Net · " in capsys.readouterr().err
+    assert len([*Path("runs").glob("*-task_Net-task_data-n1-*")]) == 1
+    record = Record(Path(), workload_of([validate(compose(OWN))]), Goal(LOSS, "validation"), [])
+    assert TuningResult(Path(), [record]).caption.startswith("task.py:data · ")
 
 
 @contextmanager

@@ -1,6 +1,7 @@
 """The command that repeats a stored run. Every best setting is printed as such a command."""
 
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +11,7 @@ from distopt.analysis.tuning.tuned import find_median_score
 from distopt.errors import ConfigError
 from distopt.runs import results
 from distopt.runs.results import Run
+from distopt.settings import changed
 from distopt.system.files.untrusted import BROKEN
 
 
@@ -33,7 +35,12 @@ def repeat_run(run: Run | None, searched: Collection[str] = ()) -> list[str]:
     return spell_command(Concealer([run]).conceal_run(run).config, searched) if run else []
 
 
-def repeat_median_run(scores: Sequence[Score], goal: Goal) -> list[str]:
-    """Return the command that repeats the median of some runs that have just been made or found."""
+def repeat_median_run(scores: Sequence[Score], goal: Goal, step_s: float | None = None) -> list[str]:
+    """Return the command that repeats the median of some runs just made or found, perhaps at another step time."""
     folder = find_median_score(scores, goal).folder if scores else None
-    return repeat_run(results.load(folder) if folder else None)
+    run = results.load(folder) if folder else None
+    if run and step_s:
+        factor = step_s / run.config["cluster"]["step"]["seconds"]
+        start = float(f"{factor * run.config['evaluate']['start']:.6g}")
+        run = replace(run, config=changed(run.config, {"cluster.step.seconds": step_s, "evaluate.start": start}))
+    return repeat_run(run)

@@ -218,7 +218,8 @@ def list_commands(found: Measured, rows: pd.DataFrame) -> dict[str, str]:
         finals[ONE_WORKER_LABEL] = found.baseline.scores
     for label, scores in finals.items():
         if np.isfinite(plan.goal.value(scores)):
-            commands[label] = shlex.join(repeat_median_run(scores, plan.goal))
+            step_s = found.baseline.step_s if found.baseline and label == ONE_WORKER_LABEL else None
+            commands[label] = shlex.join(repeat_median_run(scores, plan.goal, step_s))
     return commands
 
 

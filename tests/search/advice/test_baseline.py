@@ -68,6 +68,13 @@ def test_a_speedup_is_over_a_plain_run_of_one_tuned_worker(advised, tmp_path):
         assert compose(f"{command} {setting}") == config
 
 
+def test_the_command_of_one_worker_takes_its_time_on_the_cluster(advised, tmp_path):
+    _, out, stored = advised
+    command = re.search(r"Best setting\n  distopt run (.*)", out)[1]
+    row = distopt.compare(distopt.run(f"{command} output={tmp_path}").folder, metric="loss", target=0.5).iloc[0]
+    assert row["time_to_hold_s"] == pytest.approx(stored["one_worker"][TIME], rel=0.2)
+
+
 def test_one_worker_may_take_the_steps_of_all(advised):
     runs, _ = load_all([*advised[0].glob("*-sequential-*")])
     assert {run.config["steps"] for run in runs} == {2 * 40}

@@ -1,12 +1,16 @@
 """Real tunings: the final stage's runs, one worker's single search, and the referee's questions."""
 
 import re
+import shlex
 import shutil
 from pathlib import Path
 
 import pytest
 
 import distopt
+from distopt.analysis.comparison.compare import compare_runs
+from distopt.analysis.comparison.sources import gather
+from distopt.analysis.repeat import repeat_run
 from distopt.commands.tune import render_answer
 from distopt.runs.results import load_all
 from tests.marks import repetition
@@ -68,6 +72,12 @@ def test_one_worker_is_searched_once_and_the_final_stage_resumes_without_runs():
         "homogeneous",
         "stragglers",
     }
+    (group,) = compare_runs(gather([result])).groups
+    for alone in (each for each in group.configurations if each.name == "sequential"):
+        shared = alone.runs[0]
+        again = distopt.run(shlex.join(repeat_run(shared)[2:]))
+        assert again.config["cluster"]["name"] == alone.record.cluster
+        assert again.evals[["time_s", "loss"]].equals(shared.evals[["time_s", "loss"]])
 
     searches = [search for record in result.records for search in record.searches if search.chosen]
     assert {len(search.final) for search in searches} == {6}

@@ -1,8 +1,6 @@
 """The run's folder: readable at any moment, complete at the end, never written over."""
 
 import json
-import resource
-from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -18,6 +16,7 @@ from distopt.runs import growing_table, results
 from distopt.runs.recorder import Recorder, make_folder
 from distopt.system.files.atomic import write_atomically
 from scripts.tools import folders
+from tests.limits import limit_files
 
 SECONDS = {"startup": 1.0, "compile": 2.0, "train": 3.0, "evaluate": 4.0}
 ENDED = Outcome("failed", None, None, {})
@@ -171,55 +170,40 @@ def test_a_record_that_breaks_what_elastic_averaging_conserves_fails_the_run(boo
     assert "elastic averaging conserves" in found.info["reason"]
 
 
-@pytest.fixture
-def small_files() -> Iterator[Callable[[int], None]]:
-    """Sets a limit that no file may grow beyond, as if the disk were full."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
-    yield lambda most: resource.setrlimit(resource.RLIMIT_FSIZE, (most, hard))
-    resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
-
-
-def test_what_was_written_before_the_disk_was_full_stays_readable(
-    book: Recorder, commits: pd.DataFrame, small_files: Callable[[int], None]
-) -> None:
+def test_what_was_written_before_the_disk_was_full_stays_readable(book: Recorder, commits: pd.DataFrame) -> None:
     stream = book.folder / "commits.arrow"
     book.write(News(rows(commits[:20]), rows(folders.evals(points=2))))
-    small_files(stream.stat().st_size + 100)
-    with pytest.raises(OSError, match="File too large") as caught:
+    with limit_files(stream.stat().st_size + 100), pytest.raises(OSError, match="File too large") as caught:
         book.write(News(rows(commits[20:]), []))
     assert caught.value.filename == str(stream)
-    small_files(4096)
     big = {"w": np.zeros(10_000)}
-    book.finish(Outcome("failed", "the disk is full", big, {}), SECONDS)
+    with limit_files(4096):
+        book.finish(Outcome("failed", "the disk is full", big, {}), SECONDS)
     run = results.load(book.folder)
     assert (run.status, run.info["reason"], len(run.commits)) == ("failed", "the disk is full", 20)
     assert {path.name for path in book.folder.iterdir()} >= {"run.json", "config.yaml", "commits.arrow", "summary.json"}
     assert not [path for path in book.folder.iterdir() if path.name.startswith(".") or "partial" in path.name]
 
 
-def test_a_run_whose_model_cannot_be_written_has_failed(
-    book: Recorder, commits: pd.DataFrame, small_files: Callable[[int], None]
-) -> None:
+def test_a_run_whose_model_cannot_be_written_has_failed(book: Recorder, commits: pd.DataFrame) -> None:
     book.write(News(rows(commits), rows(folders.evals(points=2))))
-    small_files(30_000)
-    book.finish(Outcome("done", None, {"w": np.zeros(10_000)}, {}), SECONDS)
+    with limit_files(30_000):
+        book.finish(Outcome("done", None, {"w": np.zeros(10_000)}, {}), SECONDS)
     run = results.load(book.folder)
     assert run.status == "failed"
     assert "File too large" in run.info["reason"]
     assert len(run.commits) == 50
 
 
-def test_a_checkpoint_that_is_not_written_takes_no_spared_ones_place(book: Recorder, small_files) -> None:
-    small_files(10_000)
+def test_a_checkpoint_that_is_not_written_takes_no_spared_ones_place(book: Recorder) -> None:
     for update, size, is_spared in [(1, 1, True), (2, 10_000, True), (3, 1, False), (4, 1, False), (5, 1, False)]:
-        with suppress(OSError):
+        with limit_files(10_000), suppress(OSError):
             book.write_checkpoint(Checkpoint(update, 0.0, {"w": np.zeros(size)}, {}), is_spared=is_spared)
     assert sorted(path.name for path in book.folder.glob("checkpoints/*.npz")) == ["1.npz", "4.npz", "5.npz"]
     book.finish(ENDED, SECONDS)
 
 
-def test_no_folder_is_left_where_there_is_no_room_for_one(tmp_path: Path, small_files: Callable[[int], None]) -> None:
-    small_files(10_000)
-    with pytest.raises(ResultsError, match=r"cannot be written \(File too large\)"):
+def test_no_folder_is_left_where_there_is_no_room_for_one(tmp_path: Path) -> None:
+    with limit_files(10_000), pytest.raises(ResultsError, match=r"cannot be written \(File too large\)"):
         make_folder(folders.config(output=str(tmp_path)), folders.info(fingerprint="abcdef"))
     assert list(tmp_path.iterdir()) == []

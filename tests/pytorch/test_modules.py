@@ -84,6 +84,15 @@ class Odd(nn.Linear):
             "frozen": lambda: y,
         }[self.how]()
 
+class Late(nn.Linear):
+    def __init__(self):
+        super().__init__(64, 10)
+
+    def forward(self, x):
+        if not hasattr(self, "scale"):
+            self.scale = nn.Parameter(torch.rand(10))
+        return super().forward(x) * self.scale
+
 instance = nn.Linear(64, 10)
 """
 SMALL = ["launcher=sim", "workers=2", "epochs=4", "evaluate.points=1", "local.learning_rate=0.02", "output=out"]
@@ -121,6 +130,15 @@ def test_a_trained_module_loads_into_pytorch_and_predicts_the_same(models):
     np.testing.assert_allclose(in_pytorch(models.Net(10), loaded.export()), loaded.predict_proba(IMAGES), atol=1e-5)
     again = distopt.run([*SMALL, "model=nets.py:Net", f"init_from={run.export()}", "steps=1"])
     assert again.evals.query("split == 'validation'")["accuracy"].iloc[0] == run.summary["validation_accuracy_final"]
+
+
+def test_a_parameter_that_forward_registers_is_drawn_with_the_seed(models):
+    torch.manual_seed(1)
+    module = models.Late()
+    module(torch.zeros(1, 64))
+    weights = built("model=nets.py:Late", "seed=1").problem.weights
+    for name, expected in module.named_parameters():
+        np.testing.assert_array_equal(weights[name], expected.detach())
 
 
 def test_the_seed_of_a_run_is_pytorchs(models):

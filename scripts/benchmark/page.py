@@ -46,7 +46,8 @@ SHOWN = (
 FIGURE, REFERENCE = "../../docs/images/benchmark.png", "../../docs/reference/benchmark.md"
 STANDINGS = (
     "The *ratio* is the time to exchange the model over that of a step. Under each condition, a method *wins* if all "
-    "others are significantly behind it. Otherwise it *leads*, and the rivals that are not behind follow. "
+    "others are [behind](../../docs/comparison.md#verdicts) it. Otherwise it *leads*, and the rivals that are not "
+    "behind follow. "
     f"[The reference]({REFERENCE}) has the protocol."
 )
 
@@ -114,8 +115,8 @@ def _describe_challenge(request: Request, folder: Path, names: Names) -> Iterato
         f"[A wide random search]({REFERENCE}#challenge) tried to beat each leader and runner-up, and one worker. "
         "Each then tried what had won for the others. This "
         f"replaced **{(rows['replaced'] == 'yes').sum()} of these {len(rows)} baselines**, with a setting that is at "
-        f"least {REPLACES} times as fast on fresh seeds under some condition. A method without a gain had no "
-        "challenger that promised one.\n"
+        f"least {REPLACES} times as fast on fresh seeds under some condition. A dash means that no trial was fast "
+        "enough to be trained on those seeds.\n"
     )
     yield render(rows, "markdown")
     if unvaried := sorted({key for outcome in outcomes for key in outcome["unvaried"]}):

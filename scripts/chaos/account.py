@@ -121,6 +121,6 @@ def frame(accounts: Sequence[Account]) -> pd.DataFrame:
         row |= {"duplicated": a.duplicated, "lost": a.lost, "replay": "same" if a.identical else "different"}
         row |= {"accuracy": a.accuracy, "low": a.expected[0] if a.expected else None}
         row |= {"high": min(1.0, a.expected[1]) if a.expected else None}
-        row |= {"away_s": float(np.median(a.away_s)) if a.away_s else None, "release": a.release}
+        row |= {"away_s": float(np.median(a.away_s)) if a.away_s else None}
         rows.append(row)
     return pd.DataFrame(rows)

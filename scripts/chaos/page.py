@@ -9,8 +9,7 @@ import numpy as np
 from scripts.chaos.account import Account, frame
 
 BEGIN, END = "<!-- chaos -->", "<!-- /chaos -->"
-LEGEND = """`make chaos` wrote this page; see [the method](../docs/reference/faults.md#fault-injection). The table
-has the last measurement of each run, and the *release* that made it.
+LEGEND = """The table has the last measurement of each run.
 
 - *Processes* and *calls* count injected faults. Only actors that are alive at the end report those of calls,
   so there were more.
@@ -42,8 +41,7 @@ def summary(accounts: Sequence[Account]) -> list[str]:
     for policy in sorted({a.on_worker_loss for a in accounts}):
         if outside := [a.name for a in accounts if a.on_worker_loss == policy and a.as_expected is False]:
             lines.append(f"outside that interval, with `{policy}`: {', '.join(outside)}")
-    releases = Counter(a.release for a in accounts)
-    lines.append("by release: " + ", ".join(f"{count} runs of {release}" for release, count in releases.items()))
+    lines.append("measured with release " + " and ".join(dict.fromkeys(a.release for a in accounts)))
     if away:
         lines.append(f"a replaced worker was away for {np.median(away):.1f} s (median), {max(away):.1f} s at most")
     return lines

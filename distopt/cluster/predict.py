@@ -3,7 +3,7 @@
 Quantities of a prediction:
 
 time_s: virtual time of the last update. updates, commits, steps, samples: numbers. dropped: how many of the commits are
-not applied; staleness does not count them. failures: returns after a failure.
+not applied; staleness does not count them. failures: how often a worker fails or leaves, as in a run's events.
 staleness_mean, _std, _q95, _max, and staleness_histogram, whose entry τ counts the commits with staleness τ.
 server_busy: the server's share of the time after `start_s` spent on commits. port_busy: the share that a message in
 the busier direction occupies a server's port, 0 where ports carry any number of messages at a time. Both are None where
@@ -41,7 +41,6 @@ def predict(
     staleness: list[int] = []
     begun: set[int] = set()  # workers that have committed
     version = steps = failures = dropped = up = down = 0
-    late = set(range(1, load.workers)) if load.synchrony.start_after else set[int]()
     wide = dict.fromkeys(("reached", "merged"), 0)
     time_s, computing, waiting, hidden, serving = cluster.start_s, 0.0, 0.0, 0.0, 0.0
     for update in schedule_until_stop(cluster, load, updates, seconds):
@@ -58,8 +57,7 @@ def predict(
             wide[trip.kind] += 1
         version += bool(update.commits)
         dropped += len(update.dropped)
-        failures += len(set(update.returned) - late)
-        late.difference_update(update.returned)
+        failures += len(update.lost)
         time_s = update.time_s
     span = max(time_s - cluster.start_s, np.finfo(float).tiny)
     served = not (cluster.collective or load.peering or load.regions)

@@ -56,6 +56,11 @@ def test_failures_come_at_their_rate():
     assert often["bytes_down"] == (often["commits"] + often["failures"]) * 30
 
 
+def test_every_failure_counts_also_if_a_worker_fails_twice_between_updates():
+    found = predict(FAILING._replace(failure_s=6.0), load(ALL))
+    assert found["bytes_down"] == (found["commits"] + found["failures"]) * 30, "each return fetches the center"
+
+
 def test_a_worker_that_returns_has_the_center_of_its_return():
     """The others go on while a worker is away: but for its pull, its next commit would be very stale."""
     away = FAILING._replace(downtime_s=1000.0, failure_s=300.0)

@@ -183,5 +183,5 @@ def test_staleness_has_a_row_per_method_and_a_column_per_workload(tmp_path):
     folders.sweep(tmp_path, ["adag", "agn"], workers=(16, 4))
     figure = distopt.plot(tmp_path, names="staleness")["staleness"]
     assert figure.axes[0].get_subplotspec().get_geometry()[:2] == (2, 2)
-    expected = [f"{name} workers={workers}" for name in ("ADAG", "AGN") for workers in (4, 16)]
+    expected = [f"{name}, {workers} workers" for name in ("ADAG", "AGN") for workers in (4, 16)]
     assert [axes.get_title("left") for axes in figure.axes] == expected

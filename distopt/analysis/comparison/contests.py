@@ -70,7 +70,7 @@ def _races_workloads(methods: Methods) -> bool:
     return len({(method.rival, method.setting) for method in methods.values()}) == 1
 
 
-def name_rivals_of(group: Group, methods: Methods) -> Methods:
+def name_workload_rivals(group: Group, methods: Methods) -> Methods:
     """Return the methods of a group; if they are all equal, each under the settings of its workload."""
     if not _races_workloads(methods):
         return methods
@@ -86,7 +86,7 @@ def rank_sweep(group: Group, goal: Goal, methods: Methods) -> Iterator[Standings
     workloads = _split_workloads(group)
     if _races_workloads(methods):
         workloads = {Label(): [each for configurations in workloads.values() for each in configurations]}
-    rivals = name_rivals_of(group, methods)
+    rivals = name_workload_rivals(group, methods)
     for title, configurations in workloads.items():
         standings = _rank_workload(configurations, goal, rivals)
         findings = list(_question_leader(standings, configurations, goal, rivals))

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 
 from distopt.analysis.comparison.audit import audit_budget, audit_clock, audit_group, audit_updates, audit_workload
-from distopt.analysis.comparison.contests import Methods, name_methods, name_rivals_of, pool_sweeps, rank_sweep
+from distopt.analysis.comparison.contests import Methods, name_methods, name_workload_rivals, pool_sweeps, rank_sweep
 from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.comparison.tuned import rank_tuning
 from distopt.analysis.findings import Finding
@@ -31,7 +31,7 @@ def rank_groups(groups: Sequence[Group], goals: Sequence[Goal]) -> Ranking:
         swept = [standings for standings in workloads if standings.places[0].entry.runs in methods]
         shared_findings += audit_budget(_list_runs(swept), [run for group in sweeps for run in group.runs])
     workloads = [standings.add_findings([*audit_updates(standings), *shared_findings]) for standings in workloads]
-    rows: list[str] = [method.rival for group, _ in pools for method in name_rivals_of(group, methods).values()]
+    rows: list[str] = [method.rival for group, _ in pools for method in name_workload_rivals(group, methods).values()]
     rows += [each.name for group in groups for each in group.configurations if each.runs not in methods]
     return Ranking.join(workloads, rows)
 

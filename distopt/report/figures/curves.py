@@ -136,7 +136,7 @@ def draw_panel(axes: Axes, workload: Workload, panel: Panel, looks: Mapping[str,
     if target and target.metric.name == metric.name and np.isfinite(target.value):
         height = 1 - target.value if _as_error(metric.name) else target.value
         axes.axhline(height, color="0.3", linestyle=":", linewidth=0.8)
-        yield f"dotted: target {target.value:.4g}"
+        yield f"dotted: target {target.value:.15g}"
     if splits == [LOGGED]:
         yield f"{metric.name}: mean over commits"
     elif is_first and (evaluated := describe_evaluated(runs, metric.name)) != GLOBAL_MODEL:

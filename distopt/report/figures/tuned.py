@@ -239,9 +239,8 @@ def _values(tuning: TuningResult) -> pd.DataFrame:
 def _axis(goal: Goal) -> str:
     if goal.target is None:
         return name_axis(goal.reported, goal.metric.name)
-    return name_axis(
-        f"{COSTS[goal.axis].noun} to {goal.measure} {goal.target:.4g}" + " (s)" * (goal.axis == TIME), goal.axis
-    )
+    label = f"{COSTS[goal.axis].noun} to {goal.measure} {goal.target:.15g}"
+    return name_axis(f"{label} (s)" if goal.axis == TIME else label, goal.axis)
 
 
 def _caption(

@@ -1,14 +1,25 @@
 """The warnings about the runs in a table, as findings on their contender."""
 
+import math
 from collections.abc import Iterator, Sequence
 from weakref import WeakKeyDictionary
 
 from distopt.analysis.findings import Finding
+from distopt.analysis.goal import HOLD, Goal
 from distopt.runs.health import Health, diagnose_run
 from distopt.runs.results import Run
 from distopt.runs.unconverged import HEALTH, find_result_warnings, kind_of
+from distopt.schema.costs import TIME
 
 _WARNINGS: WeakKeyDictionary[Run, list[tuple[str, str]]] = WeakKeyDictionary()  # they read the table of commits
+
+
+def audit_end(contender: str, runs: Sequence[Run], goal: Goal) -> Iterator[Finding]:
+    """Yield a finding if the budget limits another cost than time, as where a longer window would send still less."""
+    if goal.target is not None and goal.axis != TIME:
+        late = [run.summary["time_s"] < HOLD * goal.measure_time_to_hold(run) < math.inf for run in runs]
+        if 2 * sum(late) > len(runs):
+            yield Finding("late", contender, "the budget ends soon after the target, so the cost depends on it")
 
 
 def audit_runs(contender: str, runs: Sequence[Run]) -> Iterator[Finding]:

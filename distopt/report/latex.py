@@ -4,7 +4,6 @@ import re
 import unicodedata
 from collections.abc import Collection, Mapping, Sequence
 from itertools import groupby
-from textwrap import wrap
 
 _GREEK = (
     "αalpha βbeta γgamma δdelta εvarepsilon ζzeta ηeta θtheta ιiota κkappa λlambda μmu νnu ξxi πpi ρrho σsigma τtau "
@@ -16,7 +15,7 @@ _ESCAPES |= {sign: f"\\{sign}" for sign in "&%$#_{}"} | {sign: f"${sign}$" for s
 _ESCAPES |= {'"': r"\texttt{\char34}", "`": r"\textasciigrave{}"}  # else they become typographic quotes
 _ESCAPES |= {each[0]: f"$\\{each[1:]}$" for each in f"{_GREEK} {_SYMBOLS}".split()}
 _PLAIN = "ßæÆøØœŒłŁı°µ§£€©®…—‘’“”²³½¼¾¡¿\u00a0"  # which pdflatex knows
-REMARK_LETTERS = 72  # of a line
+_REMARK_LINE = re.compile(r"(\S.{0,70}(?:,|$)|\S[^,]*,?)(?: |$)")  # which ends between two phrases
 _OGONEK = "\u0328"
 _LIGATURE = re.compile(r"(?<=-)(?=-)|(?<=')(?=')|(?<=,)(?=,)")  # between two signs that TeX would set as one
 
@@ -45,14 +44,14 @@ def tabular(
     body = [rf"\begin{{tabular}}{{{sides}}}", r"\toprule", *map(_row, heads), r"\midrule"]
     for i, line in enumerate(rows):
         body.append(_row(line))
-        for remark in wrap(remarks.get(i, ""), REMARK_LETTERS, break_on_hyphens=False):
+        for remark in _REMARK_LINE.findall(remarks.get(i, "")):
             body.append(rf"\multicolumn{{{len(names)}}}{{l}}{{\qquad\footnotesize {_escaped(remark)}}} \\")
     return "\n".join([*body, r"\bottomrule", r"\end{tabular}"]) + "\n"
 
 
 def add_caption(table: str, caption: str) -> str:
     """Return a `tabular` in a floating table, below a caption."""
-    opening = [r"\begin{table}", r"\centering", rf"\caption{{{_escaped(caption)}}}", r"\smallskip"]
+    opening = [r"\begin{table}", r"\centering", rf"\caption{{{_escaped(caption)}}}", r"\smallskip\small"]
     return "\n".join([*opening, table + r"\end{table}"]) + "\n"
 
 

@@ -11,7 +11,7 @@ from distopt.analysis.comparison.presets import warn_of_group
 from distopt.analysis.comparison.untuned import list_untuned
 from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
-from distopt.analysis.run_warnings import audit_runs
+from distopt.analysis.run_warnings import audit_end, audit_runs
 from distopt.analysis.standings import Place, Standings
 from distopt.analysis.tuning.recovered import stored_audit
 from distopt.analysis.verdicts import Verdict
@@ -32,6 +32,7 @@ def audit_workload(standings: Standings, goal: Goal) -> Iterator[Finding]:
     for place in standings.places:
         yield from _count_failures(place, goal)
         yield from audit_runs(place.name, place.entry.runs)
+        yield from audit_end(place.name, place.entry.runs, goal)
         if any(map(_has_lost_workers, place.entry.runs)):
             yield Finding("lost", place.name, "workers were lost; see events.parquet in the runs' folders")
         if all(is_round_robin(run.summary.get("order_cv")) for run in place.entry.runs):

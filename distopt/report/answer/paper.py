@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from pathlib import Path
+from textwrap import fill
 
 from distopt.analysis.comparison.compare import Comparison
 from distopt.analysis.standings import Ranking
@@ -14,6 +15,7 @@ from distopt.report.labels import choose_names
 from distopt.schema.costs import COSTS
 from distopt.system.files.generated import GeneratedFile
 
+HEADING_LETTERS = 16  # of a line, so that four columns fit on a page
 _CAPTION = f"(Final|Simulated seconds|Cost|{'|'.join(kind.title for kind in COSTS.values())}) [^\n]*\n"
 LATEX_TABLE = GeneratedFile("answer.tex", rf"\\begin.table.\n\\centering\n\\caption.{_CAPTION}.*\\end.table.\n\Z")
 MARKDOWN_TABLE = GeneratedFile("answer.md", rf"{_CAPTION}\n(\|[^\n]*\n)+\Z")
@@ -26,8 +28,13 @@ def save_answer(comparison: Comparison, folder: Path) -> None:
     notes = [*table.notes, *_explain_finals(ranking)] if table.settings else table.notes
     caption = " ".join([write_caption(ranking, names), *(f"{note[0].upper()}{note[1:]}." for note in notes)])
     caption = add_voiding_caveats(caption, ranking.workloads, names)
-    LATEX_TABLE.write(folder, latex.add_caption(table.render("latex"), caption).encode())
+    narrow = table._replace(headings=[_break_heading(heading) for heading in table.headings])
+    LATEX_TABLE.write(folder, latex.add_caption(narrow.render("latex"), caption).encode())
     MARKDOWN_TABLE.write(folder, f"{markdown.escaped(caption)}\n\n{table.render('markdown')}".encode())
+
+
+def _break_heading(heading: str) -> str:
+    return "\n".join(fill(line, HEADING_LETTERS, break_long_words=False) for line in heading.splitlines())
 
 
 def _explain_finals(ranking: Ranking) -> Iterator[str]:

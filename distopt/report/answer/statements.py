@@ -37,6 +37,8 @@ def list_statements(workloads: Sequence[Standings], names: Names) -> list[str]:
 def describe_standings(standings: Standings, names: Names) -> str:
     """Return the statement on one workload; empty for a single contender with a result."""
     sentences = describe_top(standings, names)
+    if still_open := _list_rivals(standings, Verdict.OPEN):
+        sentences[-1] += f"; {_suggest_evidence(still_open, standings.measure)}"
     for verdict, heading in ((Verdict.BEHIND, "Behind"), (Verdict.UNTESTED, "Too few seeds for a verdict")):
         if rivals := _list_rivals(standings, verdict):
             sentences.append(f"{heading}: {_describe_gaps(rivals, standings.measure, names)}")
@@ -59,8 +61,7 @@ def describe_top(standings: Standings, names: Names) -> list[str]:
         quality = "be as good" if not measure.is_timed else "be as fast"
         if measure.is_timed and measure.axis != TIME:
             quality = f"need as few {COSTS[measure.axis].noun}"
-        rivals = _name_rivals(still_open, measure, names)
-        sentences.append(f"Open: {rivals} may {quality}; {_suggest_evidence(still_open, measure)}")
+        sentences.append(f"Open: {_name_rivals(still_open, measure, names)} may {quality}")
     return sentences
 
 

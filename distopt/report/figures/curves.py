@@ -116,7 +116,7 @@ def draw_curves(
 
 def draw_panel(axes: Axes, workload: Workload, panel: Panel, looks: Mapping[str, Look]) -> Iterator[str]:
     """Draw the curves of one workload, and yield what the caption must say of them."""
-    (title, members, peers, target, _, leaders), (metric, splits, x, values, is_first) = workload, panel
+    (title, members, peers, target, focus, leaders), (metric, splits, x, values, is_first) = workload, panel
     runs = [run for configuration in peers for run in configuration.runs]
     for i, configuration in enumerate(members):
         shade, mark, _ = looks[configuration.label]
@@ -130,9 +130,9 @@ def draw_panel(axes: Axes, workload: Workload, panel: Panel, looks: Mapping[str,
     name = f"{split_name(runs, splits[0])} {name}" if current().split in splits else name
     name = f"1 − {name}" if _as_error(metric.name) else name
     axes.set_ylabel(name_axis(f"{name} ({metric.unit})" if metric.unit else name, metric.name))
-    format_x_axis(axes, x, runs)
     _fit_range(axes, values, metric)
     apply_y_options(axes, values, name, with_limits=is_first)
+    format_x_axis(axes, x, runs, _find_entry(axes) if focus else 0.0)
     if target and target.metric.name == metric.name and np.isfinite(target.value):
         height = 1 - target.value if _as_error(metric.name) else target.value
         axes.axhline(height, color="0.3", linestyle=":", linewidth=0.8)
@@ -141,6 +141,13 @@ def draw_panel(axes: Axes, workload: Workload, panel: Panel, looks: Mapping[str,
         yield f"{metric.name}: mean over commits"
     elif is_first and (evaluated := describe_evaluated(runs, metric.name)) != GLOBAL_MODEL:
         yield f"evaluated: {evaluated}"
+
+
+def _find_entry(axes: Axes) -> float:
+    """Return the x at which the first curve enters a panel; 0 if none does."""
+    low, high = axes.get_ylim()
+    points = np.concatenate([np.empty((0, 2)), *(np.asarray(line.get_xydata()) for line in axes.lines)])
+    return float(min(points[(low <= points[:, 1]) & (points[:, 1] <= high), 0], default=0.0))
 
 
 def _lay_out(metrics: int, workloads: int, labels: Sequence[str]) -> tuple[Figure, list[Axes]]:

@@ -35,14 +35,14 @@ def x_label(x: Axis, runs: Sequence[Run]) -> str:
     return X_LABELS.get(x) or (CLOCKS[clocks.pop()] if len(clocks) == 1 else "time (s)")
 
 
-def format_x_axis(axes: Axes, x: Axis, runs: Sequence[Run]) -> None:
-    """Set the label, scale and ticks of an axis of progress, after its curves are drawn."""
+def format_x_axis(axes: Axes, x: Axis, runs: Sequence[Run], entry: float = 0.0) -> None:
+    """Label and scale an axis of progress, after its curves are drawn. A logarithmic one begins soon before `entry`."""
     axes.set_xlabel(name_axis(x_label(x, runs), x))
     if current().xscale == "log":
         axes.set_xscale("log")
         axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
         axes.xaxis.set_minor_formatter(NullFormatter())
-        low, high = axes.get_xlim()
+        low, high = axes.set_xlim(left=max(axes.get_xlim()[0], entry / 2))
         has_two_powers = np.floor(np.log10(high)) > np.ceil(np.log10(low))
         if high < 30 * low or not has_two_powers:  # the powers of ten would be too few
             axes.xaxis.set_major_locator(LogLocator(subs=(1, 2, 5)))

@@ -1,18 +1,15 @@
 """The findings that need a search's final runs: their warnings, and the answers to a referee's questions."""
 
-import math
 from collections.abc import Sequence
 from pathlib import Path
 
 from distopt.analysis.comparison.concealed import Concealer
 from distopt.analysis.findings import Finding
-from distopt.analysis.goal import HOLD, Goal
 from distopt.analysis.referee import question_tuning
-from distopt.analysis.run_warnings import audit_runs
+from distopt.analysis.run_warnings import audit_end, audit_runs
 from distopt.analysis.tuning.record import Record
 from distopt.config import validate
 from distopt.runs.results import Run, load_all
-from distopt.schema.costs import TIME
 from distopt.search.tuning.contenders import Contender
 from distopt.training.pipeline.stages import sketch_exchange
 from distopt.training.spec.resolve import resolve_exchange
@@ -24,8 +21,7 @@ def audit_final_runs(record: Record) -> list[Finding]:
     for label in record.contenders:
         runs = _load_stored(record.finals(label))
         findings += audit_runs(label, list(map(Concealer(runs).conceal_run, runs)))
-        if record.goal.axis != TIME and 2 * sum(_ends_at_target(run, record.goal) for run in runs) > len(runs):
-            findings.append(Finding("late", label, "the budget ends soon after the target, so the cost depends on it"))
+        findings += audit_end(label, runs, record.goal)
     return findings
 
 
@@ -37,10 +33,6 @@ def ask_referee(record: Record, contenders: Sequence[Contender]) -> list[Finding
     hiding = {contender.label for contender in contenders if _hides_center(contender)}
     hides_center = record.standings.places[0].name in hiding and len(hiding) < len(contenders)
     return list(question_tuning(record, {run.folder: run for run in runs}, hides_center=hides_center))
-
-
-def _ends_at_target(run: Run, goal: Goal) -> bool:
-    return bool(run.summary["time_s"] < HOLD * goal.measure_time_to_hold(run) < math.inf)
 
 
 def _load_stored(folders: Sequence[Path]) -> list[Run]:

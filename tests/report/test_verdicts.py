@@ -100,7 +100,7 @@ def test_the_winner_is_named_with_its_setting(race):
     ("arrivals", "statement"),
     [
         ([9.8], "ADAG and AGN are tied."),
-        ([5] * 5 + [12], "AGN leads. Open: ADAG may be as fast."),
+        ([5] * 5 + [12], "AGN leads. Open: ADAG may be as fast; 12 seeds may decide."),
         ([5] * 9 + [12], "AGN wins. Behind: ADAG takes 2.0 times as long."),
         ([5] * 5, "AGN leads. Too few seeds for a verdict: ADAG takes 2.0 times as long."),
     ],

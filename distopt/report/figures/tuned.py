@@ -23,6 +23,7 @@ from distopt.analysis.tuning.result import TuningResult
 from distopt.analysis.tuning.study_files import find_workload_name
 from distopt.compat.labels import read_label
 from distopt.report.answer.table import format_cells
+from distopt.report.answer.wording import name_count
 from distopt.report.figures.curves import Panel, Target, Workload, draw_panel, select_range
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import choose_looks
@@ -196,7 +197,7 @@ def _draw_chosen(axes: Axes, chosen: Sequence[Configuration], contenders: Sequen
         runs = [run for each in members for run in each.runs]
         values = select_range(runs, goal.metric, [goal.split], goal.axis, target, workload.focus)
         notes = draw_panel(axes, workload, Panel(goal.metric, [goal.split], goal.axis, values), looks)
-        return ["curves: mean and range of the final runs", *notes]
+        return [f"curves: mean and range of {name_count((len(each.runs) for each in chosen), 'final run')}", *notes]
 
 
 def _draw_places(axes: Axes, standings: Standings, contenders: Sequence[str], cells: Mapping[str, str]) -> None:

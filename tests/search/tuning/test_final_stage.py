@@ -57,7 +57,7 @@ def test_only_open_rivals_and_the_leader_get_seeds():
     (searches,) = decide(times | {"never": [math.inf] * 48})
     assert count_seeds(searches) == {"a": 48, "far": 6, "near": 6, "noisy": 12, "edge": 48, "never": 0}
     assert describe_standings(rank_searches(searches, TIME), Names()).startswith(
-        "a leads. Level, within 25 %: near. Open: edge may be as fast. "
+        "a leads. Level, within 25 %: near. Open: edge may be as fast; final_seeds=192 may decide. "
         "Behind: noisy takes 1.6 times as long, and far 3.0 times. never misses"
     )
 

@@ -26,7 +26,7 @@ def choose_targets(values: Curve, end: float, target: float, sign: int) -> list[
 
 
 def find_overtaker(other: Standings, leader: str) -> str | None:
-    """Return who leads at another target, if the leader is clearly slower there.
+    """Return who leads for another goal, if the leader is clearly slower or worse there.
 
     A sweep has no luck, so any gap counts that its evaluations resolve, unless its seeds leave that open or level.
     """
@@ -35,5 +35,7 @@ def find_overtaker(other: Standings, leader: str) -> str | None:
         return None
     first, times = other.places[0], place.entry.scores
     is_certain = not times.luck and place.gap.verdict in (Verdict.BEHIND, Verdict.UNTESTED)
+    if not other.measure.is_timed:
+        return first.name if is_certain and abs(place.gap.interval.value) > place.gap.margin else None
     is_slower = place.estimate.cost > CLEAR * first.estimate.cost or (is_certain and times.is_later(first.entry.scores))
     return first.name if is_slower else None

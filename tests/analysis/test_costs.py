@@ -226,26 +226,34 @@ def test_a_tuning_by_bytes_keeps_its_budget_and_shows_what_it_found(tmp_path, mo
     assert {axes.get_xlabel() for axes in figure.axes} == {"data sent, up and down", "bytes to train loss 0.05"}
 
 
-def write_gossip(folder, topology, mean, own):
+def write_gossip(folder, topology, mean, own, **options):
     facts = folders.info(peering={"meetings": False, "lag": 0, "whole": None}, evaluated="workers' mean")
-    run = write_run(folder, "dpsgd", final=mean, facts=facts, topology={"name": topology})
+    run = write_run(folder, "dpsgd", final=mean, facts=facts, topology={"name": topology}, **options)
     evals = pd.read_parquet(run / "evals.parquet")
     evals.assign(mean_replica_accuracy=evals["accuracy"] * own / mean).to_parquet(run / "evals.parquet")
 
 
+@pytest.mark.parametrize("target", [None, 0.8, 0.88])
 @pytest.mark.parametrize(("own", "has_caveat"), [(0.7, True), (0.89, False)])
-def test_a_gossip_sweep_says_if_the_workers_own_models_rank_otherwise(tmp_path, capsys, own, has_caveat):
+def test_a_gossip_sweep_says_if_the_workers_own_models_rank_otherwise(tmp_path, capsys, own, has_caveat, target):
     write_gossip(tmp_path, "ring", 0.9, own)
     write_gossip(tmp_path, "complete", 0.85, 0.85)
-    assert read_statements(tmp_path)[0].startswith("Ring leads.")
+    assert read_statements(tmp_path, target=target)[0].startswith("Ring leads.")
     caveat = (
-        "rank otherwise: complete graph ends at 0.85, and ring at 0.7; rank by them with metric=mean_replica_accuracy"
+        "complete graph is ahead of ring, ending at 0.85 against 0.7; rank by them with metric=mean_replica_accuracy"
     )
-    assert read_caveats(tmp_path).get("replicas", "").endswith(caveat) == has_caveat
+    found = read_caveats(tmp_path, target=target).get("replicas")
+    assert found == (f"By the workers' own models, {caveat}" if has_caveat else None)
     assert "Evaluated: the average of the workers' models." in read_table(tmp_path, capsys, "--table", "best")
     by_replicas = read_table(tmp_path, capsys, "--table", "best", "--metric", "mean_replica_accuracy")
     assert ("Complete graph leads." in by_replicas) == has_caveat
     assert "Evaluated: each worker's own model" in by_replicas
+
+
+def test_replicas_that_equal_their_average_get_no_caveat_although_the_faster_ends_lower(tmp_path):
+    write_gossip(tmp_path, "ring", 0.85, 0.85, arrival_s=2)
+    write_gossip(tmp_path, "complete", 0.9, 0.9)
+    assert "replicas" not in read_caveats(tmp_path)
 
 
 def test_trials_keep_the_replicas_that_they_are_scored_by():

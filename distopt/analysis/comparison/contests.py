@@ -22,14 +22,13 @@ from distopt.analysis.comparison.grouping import (
 from distopt.analysis.comparison.rows import measure
 from distopt.analysis.comparison.target import choose_harder_target
 from distopt.analysis.comparison.varied import list_row_settings, name_setting
+from distopt.analysis.easier import find_overtaker
 from distopt.analysis.evidence import BySeed
 from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
 from distopt.analysis.labels import Label
-from distopt.analysis.pairs import list_pairs
 from distopt.analysis.referee import choose_easier_target, question_bytes, question_target
 from distopt.analysis.standings import Entry, Measure, Selection, Standings, rank
-from distopt.analysis.verdicts import Verdict
 from distopt.records import MEAN_REPLICA
 from distopt.runs.health import has_failed
 from distopt.runs.results import Run
@@ -58,7 +57,8 @@ def pool_sweeps(sweeps: Sequence[Sweep], methods: Methods) -> list[Sweep]:
     pools: dict[str, Sweep] = {}
     for group, goal in sweeps:
         data = {key: value for key, value in group.setting.items() if key.startswith(DATA)}
-        pool, _ = pools.setdefault(key := repr((data, goal)), (group, goal))
+        key = repr((data, goal))
+        pool, _ = pools.setdefault(key, (group, goal))
         if pool is not group:
             shared = dict(pool.setting.items() & group.setting.items())
             pools[key] = replace(pool, configurations=pool.configurations + group.configurations, setting=shared), goal
@@ -129,23 +129,27 @@ def _question_leader(
 
 
 def _question_replicas(standings: Standings, configurations: Sequence[Configuration], goal: Goal) -> Iterator[Finding]:
-    """Yield a finding if the workers' own models end in another order. With a server, all workers have the center."""
-    metric = goal.metric.add_prefix(MEAN_REPLICA)
+    """Yield a finding if the workers' own models rank otherwise; by final values, if none of them holds the target."""
     by_runs = {configuration.runs: configuration for configuration in configurations}
-    places = [place for place in standings.places if not place.estimate.setback]
-    entries = []
-    for name, runs in ((place.name, place.entry.runs) for place in places):
-        own = goal._replace(metric=goal.metric if runs[0].served else metric, target=None)
-        entries.append(enter_configuration(by_runs[runs], own, name, Selection()))
-    if all(entry.runs[0].served for entry in entries):
+    own = goal.metric.add_prefix(MEAN_REPLICA)
+    metrics = {}  # by the runs of each place; with a server, all workers have the center
+    for place in standings.ranked:
+        if (run := place.entry.runs[0]).served or own.name in run.columns:
+            metrics[place.name, place.entry.runs] = goal.metric if run.served else own
+    if own not in metrics.values():
         return
-    order = [place.name for place in places]
-    for ahead, behind, gap in list_pairs(rank_entries(entries, goal._replace(target=None))):
-        is_clear = gap.verdict in (Verdict.BEHIND, Verdict.UNTESTED) and abs(gap.interval.value) > gap.margin
-        if is_clear and order.index(behind.name) < order.index(ahead.name):
-            ends = f"{ahead.name} ends at {ahead.entry.final:.3g}, and {behind.name} at {behind.entry.final:.3g}"
-            fact = f"the workers' own models rank otherwise: {ends}"
-            yield Finding("replicas", None, f"{fact}; rank by them with metric={metric.name}")
+    for asked in (goal, goal._replace(target=None)):
+        entries = [
+            enter_configuration(by_runs[runs], asked._replace(metric=metric), name, Selection())
+            for (name, runs), metric in metrics.items()
+        ]
+        if rank_entries(entries, asked).leaders:
+            break
+    for i, entry in enumerate(entries):
+        others = rank_entries(entries[i:], asked)
+        if ahead := others.find_place(find_overtaker(others, entry.name)):
+            fact = f"{ahead.name} is ahead of {entry.name}, ending at {ahead.entry.final:.3g} against {entry.final:.3g}"
+            yield Finding("replicas", None, f"by the workers' own models, {fact}; rank by them with metric={own.name}")
             return
 
 

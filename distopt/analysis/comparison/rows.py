@@ -213,9 +213,8 @@ def tabulate_costs(measured: Measured, target: float) -> dict[str, float]:
     for axis, kind in COSTS.items():
         if axis != TIME and not any(run.refuse_cost(axis) for run in measured.configuration.runs):
             with suppress(ResultsError):
-                columns |= statistics.median_interval([*measured.hold_target(target, axis).values()]).columns(
-                    kind.column
-                )
+                by_seed = measured.hold_target(target, axis)
+                columns |= statistics.median_interval(list(by_seed.values())).columns(kind.column)
     return columns
 
 

@@ -32,7 +32,8 @@ def test_it_resumes_with_its_trials_and_goes_on(tmp_path, monkeypatch, capsys, r
     monkeypatch.setattr(Scorer, "scores", score_alike)
     shutil.copy(RECORDED / f"tuning-{release}.journal", tmp_path / "tuning.journal")
     longer = list_trials(24)
-    assert f"continues an earlier release's search, without {lacking}" in capsys.readouterr().out
+    keys = ", ".join(sorted([lacking, "local.b2", "local.clip_norm"]))  # the last two belong to the second start
+    assert f"{rival} continues an earlier release's search, without {keys};" in capsys.readouterr().out
     recorded = json.loads((RECORDED / f"trials-{release}.json").read_text())
     assert {label: settings[:20] for label, settings in longer.items()} == recorded
     assert set(map(len, longer.values())) == {24}

@@ -90,7 +90,7 @@ def test_the_windows_of_a_short_search_share_their_program(words, programs):
 
 def test_a_time_budget_gives_a_partial_answer_that_resumes(command, tmp_path):
     words = "advise", *BOWL, "optimizer=sync,averaging", "optimizer.window=2", "local.learning_rate=0.05", "target=0.5"
-    words += *PLAIN, f"output={tmp_path}", "--format", "json"
+    words += *PLAIN, "local.clip_norm=null", f"output={tmp_path}", "--format", "json"
     _, out, err = command(*words, "minutes=1e-9")
     assert [row["basis"] for row in json.loads(out)] == ["measured", "not tried"]
     assert [row["speedup"] for row in json.loads(out)] == [None, None]

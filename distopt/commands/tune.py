@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from distopt.commands import columns
 from distopt.commands.best import render_best
 from distopt.errors import ConfigError
+from distopt.schema.costs import AXES
 from distopt.system.terminal import say
 
 if TYPE_CHECKING:
@@ -83,6 +84,10 @@ def main(args: argparse.Namespace) -> int:
 
     process.set_up()
     name, overrides = split_name(args.overrides)
+    if args.cost and (axis := next(filter(AXES.__contains__, args.overrides), None)):
+        raise ConfigError(
+            f"--cost {axis}: this option counts the runs of a study; to tune for {axis}, give cost={axis}"
+        )
     if not name and (args.cost or args.any_code):
         raise ConfigError("--cost and --any-code are for a study; name its file first, or leave them out")
     try:

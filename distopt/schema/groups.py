@@ -22,7 +22,9 @@ SETTINGS = {
     "fold.name": Setting(TRAINING, absent="mean", by_choice={}),
     **each(("compression.count", "fold.faulty", "fold.chosen", "attack.attackers", "topology.rows"), COUNT),
     "model": Setting(PROBLEM, searchable=False, costly=True, part=""),
-    "model.precision": Setting(PROBLEM, one_of("float32", "bf16"), absent="float32"),
+    "model.precision": Setting(PROBLEM, one_of("float32", "bf16"), absent="float32", title="{} precision"),
+    "model.layers": Setting(PROBLEM, title="{} layer(s)"),
+    "model.heads": Setting(PROBLEM, title="{} head(s)"),
     "model.sharding": Setting(PROBLEM, one_of("none", "fsdp", "tensor", "pipeline"), absent="none"),
     "model.statistics": Setting(PROBLEM, one_of("recompute", "average", "local"), by_choice={"mlp": "recompute"}),
     "model.activation": Setting(PROBLEM, by_choice={"mlp": "relu"}),
@@ -76,7 +78,7 @@ SETTINGS = {
         RESULTS, one_of("snapshot", "per_shard"), absent="snapshot", by_choice={"ray": "snapshot"}
     ),
     "launcher.exchange": Setting(
-        RESULTS, one_of("server", "allreduce"), absent="server", by_choice=each(TIMED, "server")
+        RESULTS, one_of("server", "allreduce"), absent="server", by_choice=each(TIMED, "server"), title="exchange by {}"
     ),
     "launcher.placement": Setting(RESULTS, one_of("PACK", "SPREAD", "STRICT_PACK", "STRICT_SPREAD")),
     "launcher.object_store_bytes": Setting(DETAIL, or_null(whole(75 * 2**20, 2**53))),

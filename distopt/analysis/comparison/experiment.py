@@ -34,7 +34,8 @@ ALWAYS = ("dataset.name", PARTITION, "model.name", "workers", CLUSTER, INNER, "b
 #: beginnings of the keys that a caption gives in other words, or that a run records without being told
 IMPLIED = ("clock", "optimizer.name", "launcher.name", "held_out", FACTORY, EXECUTION)
 #: beginnings of the keys that concern several workers only
-DISTRIBUTION = ("workers", WINDOW, PARTITION, "dataset.alpha", "budget", "cluster.network.", "cluster.server.")
+DISTRIBUTION = ("workers", WINDOW, PARTITION, "dataset.alpha", "budget")
+NETWORK = ("cluster.network.", "cluster.server.", "launcher.exchange")
 
 
 def describe_experiment(
@@ -127,6 +128,8 @@ def _list_idle(run: Run) -> tuple[str, ...]:
         idle.append("dataset.alpha")
     if is_alone(run):
         idle += DISTRIBUTION
+    if run.info["workers"] == 1:
+        idle += NETWORK
     return tuple(idle)
 
 

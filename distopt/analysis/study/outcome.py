@@ -61,7 +61,7 @@ def _choose_reference(workloads: Workloads) -> str:
     for workload in workloads:
         if workload.reference:
             return workload.reference
-    return max(_list_contenders(workloads), key=lambda name: sum(name in each.record.contenders for each in workloads))
+    return max(_list_contenders(workloads), key=lambda name: sum(name in each.ranked for each in workloads))
 
 
 def _list_contenders(workloads: Workloads) -> list[str]:

@@ -126,7 +126,9 @@ def _describe_gaps(places: Sequence[Place], measure: Measure, names: Names) -> s
     predicate = f"{verb}s {gap} {extent}" if measure.is_timed else f"ends {gap}"
     clauses = [f"{_name_places([first], names, in_sentence=True)} {predicate}"]
     for place in others:
-        clauses.append(f"{_name_places([place], names, in_sentence=True)} {_format_gap(place, measure)}")
+        name = _name_places([place], names, in_sentence=True)
+        between = f" {predicate.split()[0]} " if name[-1].isdecimal() else " "  # the verb parts two numbers
+        clauses.append(f"{name}{between}{_format_gap(place, measure)}")
     return join_clauses(clauses)
 
 

@@ -189,7 +189,10 @@ def _draw_chosen(axes: Axes, chosen: Sequence[Configuration], contenders: Sequen
     """Draw the learning curves of the final runs on one workload, and return notes for the caption."""
     assert chosen[0].record
     goal = chosen[0].record.goal
-    members = [replace(each, label=read_label(each.name)) for each in chosen]
+    ranked = [place.name for place in chosen[0].record.standings.ranked]
+    members = [replace(each, label=read_label(each.name)) for each in chosen if each.name in ranked]
+    if not members:
+        return []
     target = Target(goal.metric, np.nan if goal.target is None else goal.target)
     workload = Workload(title, members, members, target, choose_focus(members, target, goal.split))
     looks = dict(zip(contenders, choose_looks(contenders), strict=True))

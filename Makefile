@@ -82,8 +82,8 @@ test: $(READY)  ## the quick tests: the cheapest cases, every command and launch
 test-changed: $(READY)  ## the test files near what has changed since the last push, or since BASE=COMMIT
 	$(BIN)/python -m scripts.changed_tests $(BASE)
 
-test-ci: $(EXTRAS)  ## what CI runs after `make test`: the other cheap cases, each Ray mechanism, and one shard; SHARD= names another
-	$(BIN)/python -m pytest -n 2 --tiers=core,shard-$(SHARD)
+test-ci: $(EXTRAS)  ## what CI runs after `make test`: the other cheap cases, each Ray mechanism, one shard and one part of the repetitions; SHARD= names others
+	$(BIN)/python -m pytest -n 2 --tiers=core,shard-$(SHARD),repetitions-$(SHARD)
 
 test-gpu-compile: $(READY) $(CUDA)/.ready  ## compile programs for an A100, which needs Linux and 600 MB of packages, but no GPU
 	PYTHONPATH="$(abspath $(CUDA))" XLA_FLAGS="--xla_gpu_cuda_data_dir='$(abspath $(CUDA))/nvidia/cuda_nvcc'" JAX_PLATFORMS=cpu \

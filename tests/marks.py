@@ -13,7 +13,7 @@ def needs_linux(feature: str) -> pytest.MarkDecorator:
 
 
 def repetition(*values: Any, id: str | None = None) -> Any:
-    """Return a row that repeats another row with other settings, and that only `make test-all` runs."""
+    """Return a row that repeats another row with other settings, and that CI runs less often."""
     return pytest.param(*values, marks=pytest.mark.repetition, id=id)
 
 

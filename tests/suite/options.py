@@ -17,7 +17,9 @@ GUARD = "tests/suite/test_budgets.py"  # runs with every tier, since it checks t
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("distopt")
-    group.addoption("--tiers", metavar="A,B", help="only these: quick, core, shard-NUMBER, shards, repetitions")
+    group.addoption(
+        "--tiers", metavar="A,B", help="only these: quick, core, shards, repetitions, shard-N, repetitions-N"
+    )
     group.addoption("--unmeasured", action="store_true", help="only the cases that the table of durations lacks")
     group.addoption("--record-durations", action="store_true", help="write the passed cases into that table")
 
@@ -36,8 +38,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     config.stash[CASES] = cases
     if config.option.tiers is not None:
         wanted_tiers = expand_tiers(config.option.tiers)
-        tiers = assign_tiers(cases)
-        cases = [case for case in cases if tiers[case] in wanted_tiers or case.file == GUARD]
+        tiers = {case.id: tier for case, tier in assign_tiers(cases).items()}
+        cases = [case for case in cases if tiers[case.id] in wanted_tiers or case.file == GUARD]
     if config.option.unmeasured:
         cases = [case for case in cases if case.seconds is None]
     selected = {case.id for case in cases}

@@ -4,17 +4,21 @@ import re
 import zlib
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
+from statistics import mean
 from typing import NamedTuple
 
 import pytest
 
 from tests.suite.required import IN_CORE, IN_QUICK
 
-QUICK, CORE, REPETITIONS = "quick", "core", "repetitions"
-SHARDS = tuple(f"shard-{number}" for number in range(1, 9))
-QUICK_CASE_S = 0.18  # a cheaper case is quick
-CORE_CASE_S = 0.72  # a cheaper case runs in every CI run
-BUDGET_MINUTES = {QUICK: 7.5, CORE: 28, **dict.fromkeys(SHARDS, 27)}  # of processor time
+QUICK, CORE = "quick", "core"
+SHARDS = tuple(f"shard-{number}" for number in range(1, 11))
+REPETITIONS = tuple(f"repetitions-{number}" for number in range(1, 21))
+QUICK_CASE_S = 0.16  # a cheaper case is quick
+CORE_CASE_S = 0.6  # a cheaper case runs in every CI run
+RAY_CASE_S = 30  # of a repetition on real Ray whose function has no other such row
+#: of processor time
+BUDGET_MINUTES = {QUICK: 7.5, CORE: 28.5, **dict.fromkeys(SHARDS, 24), **dict.fromkeys(REPETITIONS, 7.5)}
 PYTORCH = "tests/pytorch/"  # needs an extra that `make test` does not install
 
 
@@ -40,17 +44,39 @@ Group = list[Case]  # cases that stay together
 
 
 def assign_tiers(cases: Sequence[Case]) -> dict[Case, str]:
-    """Return the tier of every case."""
-    tiers = {case: REPETITIONS for case in cases if case.is_repetition}
+    """Return the tier of every case; repetitions have their estimated seconds."""
+    tiers: dict[Case, str] = {}
     expensive_groups = []
     for group in group_by_fixtures(case for case in cases if not case.is_repetition):
         if tier := choose_fixed_tier(group):
             tiers |= dict.fromkeys(group, tier)
         else:
             expensive_groups.append(group)
+    repetitions = [[case] for case in estimate_repetitions(cases)]
     for on_ray in (True, False):  # cases on Ray run one after the other, so they are balanced by themselves
-        tiers |= split_into_shards([group for group in expensive_groups if group[0].on_ray == on_ray])
+        for groups, parts in ((expensive_groups, SHARDS), (repetitions, REPETITIONS)):
+            tiers |= split_evenly([group for group in groups if group[0].on_ray == on_ray], parts)
     return tiers
+
+
+def estimate_repetitions(cases: Sequence[Case]) -> list[Case]:
+    """Return the repetitions. One that was never measured takes as long as its function's measured rows do.
+
+    A fixture of module scope must be built again, and the costliest case that has it bounds its time.
+    """
+    rows_s = defaultdict(list)
+    fixture_s: dict[tuple[str, str], float] = defaultdict(float)
+    for case in cases:
+        if case.seconds is not None:
+            rows_s[case.function, case.on_ray].append(case.seconds)
+            for fixture in case.fixtures:
+                fixture_s[case.file, fixture] = max(fixture_s[case.file, fixture], case.seconds)
+
+    def estimate(case: Case) -> float:
+        own_s = mean(rows_s[case.function, case.on_ray] or [RAY_CASE_S if case.on_ray else CORE_CASE_S])
+        return max([own_s, *(fixture_s[case.file, fixture] for fixture in case.fixtures)])
+
+    return sorted(case._replace(seconds=case.seconds or estimate(case)) for case in cases if case.is_repetition)
 
 
 def group_by_fixtures(cases: Iterable[Case]) -> list[Group]:
@@ -85,26 +111,26 @@ def choose_fixed_tier(group: Group) -> str | None:
     return None
 
 
-def split_into_shards(groups: Sequence[Group]) -> dict[Case, str]:
-    """Return shards of equal time, over which the rows of each function are spread.
+def split_evenly(groups: Sequence[Group], parts: Sequence[str]) -> dict[Case, str]:
+    """Return parts of equal time, over which the rows of each function are spread.
 
-    A function's rows prefer the shards in turn. The groups are lined up by that preference, and the line is cut into
+    A function's rows prefer the parts in turn. The groups are lined up by that preference, and the line is cut into
     equal parts. So a changed table moves only the groups near a cut, and the rotation misses hardly any case.
     """
     rows_seen: Counter[str] = Counter()
     line = []
     for group in groups:
         function = group[0].function
-        preferred_shard = (zlib.crc32(function.encode()) + rows_seen[function]) % len(SHARDS)
+        preferred_part = (zlib.crc32(function.encode()) + rows_seen[function]) % len(parts)
         rows_seen[function] += 1
-        line.append((preferred_shard, zlib.crc32(group[0].id.encode()), group))
+        line.append((preferred_part, zlib.crc32(group[0].id.encode()), group))
 
-    shard_s = sum(map(sum_seconds, groups)) / len(SHARDS)
+    part_s = sum(map(sum_seconds, groups)) / len(parts) or 1.0
     start_s = 0.0
     tiers: dict[Case, str] = {}
     for _, _, group in sorted(line):
         middle_s = start_s + sum_seconds(group) / 2
-        tiers |= dict.fromkeys(group, SHARDS[int(middle_s / shard_s)])
+        tiers |= dict.fromkeys(group, parts[min(int(middle_s / part_s), len(parts) - 1)])
         start_s += sum_seconds(group)
     return tiers
 
@@ -114,15 +140,15 @@ def sum_seconds(cases: Iterable[Case]) -> float:
 
 
 def expand_tiers(names: str) -> set[str]:
-    """Return the tiers that `--tiers` names. After the last shard, the numbers go on with the first."""
+    """Return the tiers that `--tiers` names. After the last shard or part, the numbers go on with the first."""
+    whole = {QUICK: [QUICK], CORE: [CORE], "shards": SHARDS, "repetitions": REPETITIONS}
     tiers: set[str] = set()
     for name in names.split(","):
-        if name in (QUICK, CORE, REPETITIONS):
-            tiers.add(name)
-        elif name == "shards":
-            tiers.update(SHARDS)
-        elif shard := re.fullmatch(r"shard-([1-9]\d*)", name):
-            tiers.add(SHARDS[(int(shard[1]) - 1) % len(SHARDS)])
+        if name in whole:
+            tiers.update(whole[name])
+        elif part := re.fullmatch(r"(shard|repetitions)-([1-9]\d*)", name):
+            parts = SHARDS if part[1] == "shard" else REPETITIONS
+            tiers.add(parts[(int(part[2]) - 1) % len(parts)])
         else:
-            raise pytest.UsageError(f"--tiers={name}: give quick, core, repetitions, shards, or one such as shard-1")
+            raise pytest.UsageError(f"--tiers={name}: give {', '.join(whole)}, shard-NUMBER or repetitions-NUMBER")
     return tiers

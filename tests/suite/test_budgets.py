@@ -8,17 +8,17 @@ from distopt.cli import COMMANDS
 from distopt.config import GROUPS, choices
 from tests.suite import ROOT, required
 from tests.suite.options import CASES
-from tests.suite.selection import BUDGET_MINUTES, CORE, PYTORCH, QUICK, REPETITIONS, assign_tiers, sum_seconds
+from tests.suite.selection import BUDGET_MINUTES, CORE, PYTORCH, QUICK, assign_tiers, sum_seconds
 
 MOST_UNMEASURED = 100  # cases, which no budget counts
 
 
 @pytest.fixture(scope="module")
 def tiers(request):
-    """The tier of each case that CI runs in some rotation, if the whole suite was collected."""
+    """The tier of each case, if the whole suite was collected."""
     if request.config.args_source != pytest.Config.ArgsSource.TESTPATHS:
         pytest.skip("a part of the tests only")
-    return {case: tier for case, tier in assign_tiers(request.config.stash[CASES]).items() if tier != REPETITIONS}
+    return assign_tiers(request.config.stash[CASES])
 
 
 @pytest.mark.parametrize("tier", BUDGET_MINUTES)
@@ -32,7 +32,7 @@ def test_nearly_all_cases_are_measured(tiers):
     assert len(unmeasured) <= MOST_UNMEASURED, "run `make test-durations`"
 
 
-def test_every_function_has_a_case_in_ci(tiers, request):
+def test_every_function_has_a_case_that_is_no_repetition(tiers, request):
     written = {
         f"{path.relative_to(ROOT).as_posix()}::{node.name}"
         for path in (ROOT / "tests").rglob("test_*.py")
@@ -41,17 +41,17 @@ def test_every_function_has_a_case_in_ci(tiers, request):
     }
     if request.config.option.tiers in (QUICK, None):  # these need no PyTorch
         written = {function for function in written if not function.startswith(PYTORCH)}
-    assert written - {case.function for case in tiers} == set()
+    assert written - {case.function for case in tiers if not case.is_repetition} == set()
 
 
 def test_every_optimizer_is_held_to_the_contract(tiers):
     contracts = {f"tests/optimizers/test_contract.py::test_contract[{name}]" for name in choices("optimizer")}
-    assert contracts <= {case.id for case in tiers}
+    assert contracts <= {case.id for case in tiers if not case.is_repetition}
 
 
 def test_every_choice_of_every_group_is_composed(tiers):
     test = "test_every_file_in_conf_composes_and_is_explained"
-    names = {case.id.partition("::")[2] for case in tiers}
+    names = {case.id.partition("::")[2] for case in tiers if not case.is_repetition}
     assert {f"{test}[{group}-{name}]" for group in GROUPS for name in choices(group)} <= names
 
 

@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 
 from tests.suite.durations import read_durations, update_durations
-from tests.suite.selection import SHARDS, Case, assign_tiers, expand_tiers, sum_seconds
+from tests.suite.selection import REPETITIONS, SHARDS, Case, assign_tiers, expand_tiers, sum_seconds
 
 
 def make_expensive_cases():
@@ -31,7 +31,24 @@ def make_expensive_cases():
     ],
 )
 def test_the_tier_of_a_single_case(case, tier):
-    assert assign_tiers([case])[case].startswith(tier)
+    (assigned,) = assign_tiers([case]).values()
+    assert assigned.startswith(tier)
+
+
+def test_repetitions_take_as_long_as_other_rows_and_rotate_in_equal_parts():
+    rows = make_expensive_cases()
+    again = [case._replace(id=f"{case.id}again", seconds=None, is_repetition=True) for case in rows]
+    tiers = assign_tiers(rows + again)
+    for part in REPETITIONS:
+        seconds = sum_seconds(case for case in tiers if tiers[case] == part)
+        assert seconds == pytest.approx(sum_seconds(rows) / len(REPETITIONS), abs=30)
+
+
+def test_a_repetition_pays_for_its_fixture_again():
+    payer = Case("tests/test_a.py::test_1", 60.0, fixtures=frozenset({"run"}))
+    row = payer._replace(id="tests/test_a.py::test_2[a]", seconds=0.1)
+    again = row._replace(id="tests/test_a.py::test_2[b]", seconds=None, is_repetition=True)
+    assert again._replace(seconds=60.0) in assign_tiers([payer, row, again])
 
 
 def test_a_cheap_case_stays_with_the_one_that_paid_for_its_fixture():
@@ -66,10 +83,11 @@ def test_a_new_test_and_another_order_move_few_cases():
     assert sum(before[case] != after[case] for case in cases) < 10
 
 
-def test_raising_the_number_goes_through_all_shards():
-    rotation = [expand_tiers(f"shard-{number}") for number in range(1, 2 * len(SHARDS) + 1)]
-    assert rotation == [{shard} for shard in SHARDS] * 2
-    assert expand_tiers("core,shards") == {"core", *SHARDS}
+@pytest.mark.parametrize(("one", "every", "parts"), [("shard", "shards", SHARDS), (*["repetitions"] * 2, REPETITIONS)])
+def test_raising_the_number_goes_through_all_parts(one, every, parts):
+    rotation = [expand_tiers(f"{one}-{number}") for number in range(1, 2 * len(parts) + 1)]
+    assert rotation == [{part} for part in parts] * 2
+    assert expand_tiers(f"core,{every}") == {"core", *parts}
 
 
 @pytest.mark.parametrize("names", ["", "quik", "core,shard-", "shard-0"])

@@ -46,7 +46,7 @@ def check(cluster: Cluster, load: Workload) -> list[str]:
             f"cluster.failures.mean_time_s={cluster.failure_s}: hardly any window of {window_s:.3g} s would be "
             "completed; make optimizer.window smaller or failures rarer"
         )
-    problems += _check_regions(cluster) if load.regions else _check_collective(cluster, load)
+    problems += _check_regions(cluster, load) if load.regions else _check_collective(cluster, load)
     return problems + _check_colocated(cluster, load) + _check_trace(cluster, load) + _check_suspension(cluster, load)
 
 
@@ -82,16 +82,23 @@ def _check_colocated(cluster: Cluster, load: Workload) -> list[str]:
     return [f"cluster.server.colocated=true: {why}; set cluster.server.colocated=false"]
 
 
-def _check_regions(cluster: Cluster) -> list[str]:
-    """Return why the cluster has no place for the servers of regions, if it has none."""
-    why, problems = "the optimizer has regional servers and a global one", []
+def _spell_modes(cluster: Cluster, load: Workload) -> dict[str, tuple[str, str]]:
+    """Return by exchange mode the overrides that chose it and that leave it, as the user spelled them."""
+    words = {}
     if cluster.collective:
         key = "cluster.network.collective"
-        problems.append(f"{key}={cluster.collective.pattern}: {why}; set {key}=server")
+        words["allreduce"] = f"{key}={cluster.collective.pattern}", f"{key}=server"
+    if cluster.servers > 1:
+        words["shards"] = f"cluster.server.count={cluster.servers}", "cluster.server.count=1"
+    return {mode: load.spellings.get(mode, own) for mode, own in words.items()}
+
+
+def _check_regions(cluster: Cluster, load: Workload) -> list[str]:
+    """Return why the cluster has no place for the servers of regions, if it has none."""
+    why = "the optimizer has regional servers and a global one"
+    problems = [f"{chosen}: {why}; set {leave}" for chosen, leave in _spell_modes(cluster, load).values()]
     if any(cluster.links):
         problems.append(f"cluster.network.workers: {why}; set its lists to null, and cluster.network.local instead")
-    if cluster.servers > 1:
-        problems.append(f"cluster.server.count={cluster.servers}: {why}; set cluster.server.count=1")
     return problems
 
 
@@ -99,13 +106,13 @@ def _check_collective(cluster: Cluster, load: Workload) -> list[str]:
     """Return why workers cannot add up the commits of this workload among themselves, if they are to."""
     if cluster.collective is None:
         return []
-    synchrony, chosen = load.synchrony, f"cluster.network.collective={cluster.collective.pattern}"
+    synchrony, (chosen, leave) = load.synchrony, _spell_modes(cluster, load)["allreduce"]
     if not synchrony.barrier(load.workers):
         numbers = {"quorum": min(synchrony.quorum, load.workers), "groups": synchrony.groups, "fetch": synchrony.fetch}
         told = " ".join(f"{key}={value}" for key, value in numbers.items() if value not in (None, 1) or key == "quorum")
         why = f"all-reduce needs a barrier over all {load.workers} workers, not {told}"
-        return [f"{chosen}: {why}; choose a synchronous optimizer, or cluster.network.collective=server"]
-    return [f"{chosen}: {load.apart}, or cluster.network.collective=server"] if load.apart else []
+        return [f"{chosen}: {why}; choose a synchronous optimizer, or {leave}"]
+    return [f"{chosen}: {load.apart}, or {leave}"] if load.apart else []
 
 
 def _check_trace(cluster: Cluster, load: Workload) -> list[str]:

@@ -7,6 +7,8 @@ from functools import cache
 from importlib import resources
 from typing import Any
 
+from distopt.settings import flat
+
 DEEPEST = 5  # folders within a group
 SUFFIXES = (".yaml", ".yml")
 UNSEARCHED = "unsearched"  # under `tune`: why a hyperparameter has no search space
@@ -55,6 +57,15 @@ def list_parents(name: str) -> tuple[str, ...]:
 
     loaded = yaml.safe_load(resources.files("distopt.conf").joinpath(f"{name}.yaml").read_text(encoding="utf-8"))
     return tuple(entry for entry in loaded.get("defaults", ()) if isinstance(entry, str) and entry != "_self_")
+
+
+def read_defaults(group: str, name: str) -> dict[str, Any]:
+    """Return the defaults of a packaged choice, with those that it inherits, by their dotted keys."""
+    defaults: dict[str, Any] = {}
+    for parent in list_parents(f"{group}/{name}"):
+        defaults |= read_defaults(group, parent)
+    own = packaged(f"{group}/{name}")
+    return defaults | flat(own if group in own else {group: own})
 
 
 @cache

@@ -59,7 +59,11 @@ SETTINGS = {
     "cluster.step.spread": Setting(RESULTS, _NOT_NEGATIVE),
     "cluster.stragglers.chance": Setting(RESULTS, _sane(number(0, 1)._replace(words="a probability"))),
     "cluster.stragglers.per": Setting(RESULTS, one_of("window", "step"), absent="window"),
-    "cluster.stragglers.factor": Setting(RESULTS, _sane(number(1)._replace(words="a number of at least 1"))),
+    "cluster.stragglers.factor": Setting(
+        RESULTS,
+        _sane(number(1)._replace(words="a number of at least 1")),
+        needs=("cluster.stragglers.chance", "cluster.stragglers.workers"),
+    ),
     "cluster.stragglers.workers": Setting(RESULTS, list_of(whole(0), "a list of worker ids")),
     "cluster.network.up.latency_s": Setting(RESULTS, _NOT_NEGATIVE),
     "cluster.network.up.bytes_per_s": Setting(RESULTS, _NO_LIMIT),
@@ -88,7 +92,7 @@ SETTINGS = {
     "cluster.server.colocated": Setting(RESULTS, or_null(FLAG), absent=None),
     "cluster.server.pull": Setting(TRAINING, one_of("immediate", "queued"), absent="immediate"),
     "cluster.failures.mean_time_s": Setting(RESULTS, _NO_LIMIT),
-    "cluster.failures.downtime_s": Setting(RESULTS, _NOT_NEGATIVE),
+    "cluster.failures.downtime_s": Setting(RESULTS, _NOT_NEGATIVE, needs=("cluster.failures.mean_time_s",)),
     "cluster.failures.trace": Setting(RESULTS, or_null(WORD._replace(words="a path")), absent=None, text=FILE),
     "cluster.failures.detection_s": Setting(RESULTS, _NOT_NEGATIVE, absent=0.1),
 }

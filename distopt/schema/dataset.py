@@ -98,7 +98,9 @@ _FACTORY = TEXT._replace(words="module:factory, or the name of an entry point")
 SETTINGS = {
     "dataset": Setting(PROBLEM, searchable=False, costly=True),
     "dataset.partition": Setting(TRAINING, one_of(*SCHEMES)),
-    "dataset.alpha": Setting(TRAINING, number(0, above=True)._replace(words="a number above 0")),
+    "dataset.alpha": Setting(
+        TRAINING, number(0, above=True)._replace(words="a number above 0"), needs=("dataset.partition=dirichlet",)
+    ),
     "dataset.whiten": Setting(PROBLEM, or_null(number(0, above=True)), by_choice=each(IMAGES)),
     "dataset.normalize": Setting(
         PROBLEM,

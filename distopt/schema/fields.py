@@ -65,4 +65,5 @@ class Setting(NamedTuple):
     costly: bool = False  # mostly decides how long a run takes; of a group, all its settings do
     compiled: bool = True  # compiled programs may depend on it; False for a group: on none of its settings
     is_count: bool = False  # a packaged factory takes whole numbers, which its default of null does not show
+    needs: tuple[str, ...] = ()  # it acts only with one of these: `KEY=VALUE`, or a `KEY` that is switched on
     title: str = ""  # in captions, with `{}` for the value and `(s)` for a plural; by default they have `key=value`

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from distopt.rules import modes
-from distopt.schema.choices import descriptions, list_parents, packaged
+from distopt.schema.choices import descriptions, read_defaults
 from distopt.schema.overrides import Overrides
 from distopt.settings import changed, flat
 from distopt.training.checks import support
@@ -57,14 +57,7 @@ def _list_other_collectives(config: Mapping[str, Any]) -> list[str]:
 def _list_hardware_changes(config: Mapping[str, Any]) -> list[str]:
     """Return the overrides by which the cluster differs from its preset; the launcher warns of the preset itself."""
     name = config["cluster"]["name"]
-    preset = _read_preset(name if name in descriptions("cluster") else "homogeneous")
+    preset = read_defaults("cluster", name if name in descriptions("cluster") else "homogeneous")
     given = flat({"cluster": config["cluster"]})
     keys = [key for key, value in given.items() if key not in (*CHOICES, "cluster.name") and value != preset.get(key)]
     return Overrides({key: given[key] for key in keys}).to_args()
-
-
-def _read_preset(name: str) -> dict[str, Any]:
-    inherited: dict[str, Any] = {}
-    for parent in list_parents(f"cluster/{name}"):
-        inherited |= _read_preset(parent)
-    return inherited | flat({"cluster": packaged(f"cluster/{name}")})

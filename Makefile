@@ -21,6 +21,7 @@ CUDA := build/cuda
 NVCC := nvidia-cuda-nvcc-cu12==12.9.86
 SAME_PYTHON = $(if $(filter file,$(origin PYTHON)),true,test "$$($(PYTHON) -V)" = "$$($(BIN)/python -V)")
 SHARD = $(shell cat .ci/shard)
+BATCHES = $(addprefix $(shell date +%Y%m%d),0 1 2 3)
 MAIN_JOB := optimizer=adag workers=16 epochs=400 budget=shared
 
 .PHONY: run test test-changed test-ci test-gpu-compile test-thorough test-all test-durations test-lowest run-newest pins check-pins fuzz chaos plots lint docs images bench thesis reproduce benchmark clean FORCE
@@ -127,8 +128,10 @@ pins:  ## update constraints.txt after a change of pyproject.toml; UPGRADE=--upg
 check-pins: $(READY)  ## whether constraints.txt resolves for every supported Python and platform
 	$(BIN)/python -m scripts.check_pins
 
-fuzz: $(READY)  ## damaged files and strange settings, as many as there are in half an hour
+fuzz: $(READY)  ## damaged files and strange settings for half an hour, and as long the laws on 1,000 drawn configurations
 	DISTOPT_FUZZ=many $(BIN)/python -m pytest tests/fuzz
+	mkdir -p build && for batch in $(BATCHES); do \
+	  DISTOPT_TESTS_XLA_LEVEL=0 $(BIN)/python -m tests.laws.campaign build/laws-$$batch.jsonl $$batch || failed=1; done; exit $${failed:-0}
 
 chaos: $(READY)  ## every optimizer trains while its processes are killed and its messages lost; resumable
 	$(BIN)/python -m scripts.chaos --page

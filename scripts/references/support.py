@@ -1,6 +1,7 @@
 """The page of the features that each exchange mode supports."""
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from distopt.rules.modes import ModeName
 from distopt.training.checks.support import CONFLICTS, FEATURES, REFUSED, Refusal
@@ -12,6 +13,71 @@ TITLES: dict[ModeName, str] = {
     "regions": "regions",
     "gossip": "gossip",
 }
+
+
+class Limit(NamedTuple):
+    """What a feature needs besides a suitable mode. The rules refuse by their properties, which this sums up."""
+
+    keys: tuple[str, ...]  # that ask for it
+    others: tuple[str, ...]  # that may stand in its way
+    needs: str
+
+
+OPTIMIZER = ("optimizer",)
+LIMITS = (
+    Limit(
+        ("compression",),
+        ("optimizer", "fragments"),
+        "workers that [send updates or gradients](compression.md#which-optimizers-can-be-compressed)",
+    ),
+    Limit(("fragments",), OPTIMIZER, "[messages that can be cut](compression.md#fragments-and-overlap)"),
+    Limit(("quorum",), OPTIMIZER, "[a barrier, and commits that may come late](compression.md#quorums)"),
+    Limit(
+        ("fold", "attack"),
+        ("optimizer", "compression"),
+        "[a mean of enough uncompressed commits](federated.md#robust-aggregation)",
+    ),
+    Limit(
+        ("clients",),
+        ("optimizer", "on_bad_commit", "cluster"),
+        "[clients that may leave](federated.md#client-sampling), without losing a state of theirs",
+    ),
+    Limit(
+        ("launcher.servers", "cluster.server"),
+        ("optimizer", "compression", "clients", "servers"),
+        "[an update that works shard by shard](clusters.md#sharded-parameter-servers)",
+    ),
+    Limit(
+        ("launcher.exchange", "cluster.network"),
+        OPTIMIZER,
+        "[a barrier, and an update of the commits' mean](clusters.md#all-reduce)",
+    ),
+    Limit(
+        ("launcher.on_worker_loss", "cluster.failures"),
+        ("optimizer", "clients"),
+        "rounds that can do without a worker",
+    ),
+    Limit(
+        ("topology",),
+        ("optimizer", "workers"),
+        "a gossip optimizer, and [a graph](decentralized.md#topologies) that suits it",
+    ),
+    Limit(
+        ("local",),
+        ("optimizer", "schedule"),
+        "a method that takes its steps; a schedule-free one, also that the server takes them, without a schedule",
+    ),
+    Limit(
+        ("schedule.clock",),
+        ("optimizer", "compression", "fragments"),
+        "workers that can follow that clock; for `updates`, they adopt the whole center after each commit",
+    ),
+    Limit(
+        ("diagnostics", "evaluate", "model.statistics", "dataset.resident"),
+        OPTIMIZER,
+        "what they measure or keep: one center, single updates, and workers with samples of their own",
+    ),
+)
 
 
 def _describe_refusal(refusal: Refusal | None) -> str:
@@ -27,10 +93,7 @@ def render_page() -> Iterator[str]:
     yield "# Supported combinations"
     yield (
         "Features by exchange mode. *Simulated* ones run with `launcher=sim` alone. Anything else is refused before\n"
-        "training, with the nearest combinations that work. Single optimizers have further limits with\n"
-        "[compression](compression.md#which-optimizers-can-be-compressed),\n"
-        "[fragments](compression.md#fragments-and-overlap), [sharding](clusters.md#sharded-parameter-servers)\n"
-        "and [all-reduce](clusters.md#all-reduce)."
+        "training, with the nearest combinations that work. Single optimizers have [further limits](#further-limits)."
     )
     lines = [f"| setting | {' | '.join(TITLES.values())} |", "|---" * (1 + len(TITLES)) + "|"]
     for name, feature in FEATURES.items():
@@ -49,3 +112,7 @@ def render_page() -> Iterator[str]:
         "## In every mode",
         "\n".join(["| with | refused | only simulated | reason |", "|---" * 4 + "|", *rows]),
     )
+    yield "## Further limits"
+    yield "A value must also suit the run's size: `quorum.size`, for example, is at most `workers`."
+    limits = [f"| {', '.join(f'`{key}`' for key in each.keys)} | {each.needs} |" for each in LIMITS]
+    yield "\n".join(["| setting | needs |", "|---|---|", *limits])

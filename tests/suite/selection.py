@@ -19,6 +19,7 @@ CORE_CASE_S = 0.6  # a cheaper case runs in every CI run
 RAY_CASE_S = 30  # of a repetition on real Ray whose function has no other such row
 #: of processor time
 BUDGET_MINUTES = {QUICK: 7.5, CORE: 28.5, **dict.fromkeys(SHARDS, 24), **dict.fromkeys(REPETITIONS, 7.5)}
+LAWS = "tests/laws/"  # in every CI run, whatever they cost
 PYTORCH = "tests/pytorch/"  # needs an extra that `make test` does not install
 
 
@@ -106,7 +107,8 @@ def choose_fixed_tier(group: Group) -> str | None:
     may_be_quick = not any(case.on_ray or case.file.startswith(PYTORCH) for case in group)
     if mean_s < QUICK_CASE_S and may_be_quick:
         return QUICK
-    if mean_s < CORE_CASE_S or any(case.id in IN_CORE or case.seconds is None for case in group):
+    is_required = any(case.id in IN_CORE or case.file.startswith(LAWS) for case in group)
+    if mean_s < CORE_CASE_S or is_required or any(case.seconds is None for case in group):
         return CORE
     return None
 

@@ -8,7 +8,7 @@ from distopt.cli import COMMANDS
 from distopt.config import GROUPS, choices
 from tests.suite import ROOT, required
 from tests.suite.options import CASES
-from tests.suite.selection import BUDGET_MINUTES, CORE, PYTORCH, QUICK, assign_tiers, sum_seconds
+from tests.suite.selection import BUDGET_MINUTES, CORE, LAWS, PYTORCH, QUICK, assign_tiers, sum_seconds
 
 MOST_UNMEASURED = 100  # cases, which no budget counts
 
@@ -25,6 +25,10 @@ def tiers(request):
 def test_a_tier_fits_its_budget(tiers, tier):
     minutes = sum_seconds(case for case in tiers if tiers[case] == tier) / 60
     assert 0 < minutes <= BUDGET_MINUTES[tier], "make tests cheaper, lower the limit per case, or add a shard"
+
+
+def test_the_laws_take_three_minutes_at_most(tiers):
+    assert 0 < sum_seconds(case for case in tiers if case.file.startswith(LAWS) and not case.is_repetition) <= 180
 
 
 def test_nearly_all_cases_are_measured(tiers):

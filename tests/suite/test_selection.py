@@ -24,6 +24,7 @@ def make_expensive_cases():
         (Case("tests/test_a.py::test", 0.01), "quick"),
         (Case("tests/test_a.py::test", 0.5), "core"),
         (Case("tests/test_a.py::test", 5.0), "shard"),
+        (Case("tests/laws/test_a.py::test", 5.0), "core"),
         (Case("tests/test_a.py::test", None), "quick"),
         (Case("tests/test_a.py::test", None, on_ray=True), "core"),
         (Case("tests/pytorch/test_a.py::test", 0.01), "core"),

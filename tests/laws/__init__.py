@@ -1,0 +1,1 @@
+"""Laws that need no reference, checked on drawn configurations."""

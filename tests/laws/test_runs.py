@@ -1,0 +1,98 @@
+"""The laws hold on a seeded sample of configurations, and on those with which they once failed."""
+
+import os
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from distopt.config import choices
+from tests.laws.campaign import describe_violations, judge, list_violations, try_optimizer
+from tests.laws.draws import Draw, write_inputs
+from tests.laws.laws import COSTLY, is_listed, train
+from tests.marks import mark_repetitions, repetition
+from tests.suite import ROOT
+
+SAMPLE = ["adag", "averaging", "diloco", "dpsgd", "easgd", "fedavg", "fedbuff", "halos", "synchronous"]
+#: the law, the optimizer and the features
+FOUND = [
+    ("refusal", "adag", "launcher.exchange=allreduce"),
+    ("refusal", "halos", "launcher.servers=2"),
+    ("refusal", "adag", "local=schedule_free_sgd"),
+    ("effect", "dcasgd", "optimizer.eps=2e-07"),
+    ("effect", "sandblaster", "local=sgd"),
+    ("effect", "agn", "dataset.alpha=0.2"),
+    ("effect", "agn", "evaluate.decay=0.4"),
+    ("effect", "agn", "cluster.failures.downtime_s=0.03"),
+]
+NOVEL = """
+from hypothesis import Phase, find, settings
+from tests.laws.draws import configurations, list_settings, write_inputs
+
+write_inputs()
+is_bold = lambda drawn: "optimizer=novel" in drawn.base and "optimizer.boldness=" in str(drawn.features)
+drawn = find(configurations(), is_bold, settings=settings(phases=[Phase.generate], derandomize=True, database=None))
+assert list_settings(drawn)["novelty"] == 3
+"""
+
+
+@pytest.fixture(autouse=True)
+def inputs(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_inputs()
+
+
+def assert_laws(name, **options):
+    violations = describe_violations(list(try_optimizer(name, name, **options)))
+    assert not violations, "\n".join(violations)
+
+
+@pytest.mark.parametrize("name", mark_repetitions(choices("optimizer"), SAMPLE))
+def test_simulations_keep_the_laws(name):
+    assert_laws(name, count=2, costly=dict.fromkeys(COSTLY))
+
+
+@pytest.mark.threads
+@pytest.mark.parametrize("name", mark_repetitions(choices("optimizer"), ["agn", "hierarchical", "sgp", "slowmo"]))
+def test_real_runs_in_threads_keep_the_laws(name):
+    assert_laws(name, launcher="ray")
+
+
+@pytest.mark.ray
+@pytest.mark.parametrize("name", ["fedopt", repetition("dynsgd"), repetition("choco")])
+def test_real_runs_keep_the_laws(name):
+    assert_laws(name, launcher="ray")
+
+
+@pytest.mark.parametrize(("law", "name", "features"), FOUND)
+def test_a_mended_fault_stays_mended(law, name, features):
+    record = judge(Draw(f"launcher=sim optimizer={name} optimizer.window=2", (*features.split(),)), {law} - {"refusal"})
+    assert not list_violations(record)
+    assert record["laws"][law]
+
+
+@pytest.mark.parametrize("words", ["dataset.partition=dirichlet dataset.alpha=2", "local=adamw local.decayed=matrices"])
+def test_a_setting_that_acts_is_not_called_idle(words):
+    assert "no effect" not in str(train(Draw("launcher=sim optimizer=agn"), words).info["warnings"])
+
+
+def test_a_refusal_is_not_listed_for_naming_a_setting():
+    assert not is_listed("label_smoothing=0.1 optimizer=adag: not implemented")
+    assert not is_listed("compression=int8 schedule=cosine: not implemented")
+
+
+def test_a_new_optimizer_and_new_settings_are_drawn_without_an_edit(tmp_path):
+    package = tmp_path / "distopt"
+    shutil.copytree(ROOT / "conf", package / "conf")
+    for part in (ROOT / "distopt").iterdir():
+        if part.name != "conf":
+            (package / part.name).symlink_to(part)
+    for name in set(choices("optimizer")) - {"adag"}:  # so that few draws find the new one
+        (package / f"conf/optimizer/{name}.yaml").unlink()
+    (package / "conf/optimizer/novel.yaml").write_text("name: novel.py:novel\nwindow: 2\nboldness: 0.5\n")
+    factory = "from distopt.optimizers.agn import agn\n\n\ndef novel(*, boldness):\n    return agn()\n"
+    (tmp_path / "novel.py").write_text(factory)
+    with (package / "conf/config.yaml").open("a") as file:
+        file.write("novelty: 3\n")
+    subprocess.run([sys.executable, "-c", NOVEL], check=True, env=os.environ | {"PYTHONPATH": str(ROOT)})

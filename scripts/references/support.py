@@ -72,8 +72,9 @@ LIMITS = (
         ("optimizer", "compression", "fragments"),
         "workers that can follow that clock; for `updates`, they adopt the whole center after each commit",
     ),
+    Limit(("model.statistics",), ("optimizer", "model="), "a model with running statistics; an ensemble keeps its own"),
     Limit(
-        ("diagnostics", "evaluate", "model.statistics", "dataset.resident"),
+        ("diagnostics", "evaluate", "dataset.resident"),
         OPTIMIZER,
         "what they measure or keep: one center, single updates, and workers with samples of their own",
     ),

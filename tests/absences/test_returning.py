@@ -212,11 +212,6 @@ def test_batch_statistics_survive_alike_in_both_engines(tmp_path, statistics):
         "optimizer=scaffold",
         "optimizer=scaffold launcher.width=4",
         "optimizer=scaffold release='0.6'",
-        repetition("optimizer=scaffold cluster.failures.mean_time_s=0.1"),
-        repetition("optimizer=aeasgd launcher.width=4 cluster=heterogeneous budget=shared"),
-        repetition("optimizer=adag cluster.server.pull=queued cluster=heterogeneous"),
-        repetition("optimizer=diloco fragments.count=2 fragments.overlap=1"),
-        repetition("optimizer=diloco compression=both"),
     ],
 )
 def test_a_run_with_missed_rounds_continues_and_replays(tmp_path, capsys, overrides):

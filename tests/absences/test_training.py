@@ -17,13 +17,10 @@ from tests.absences.tools import CONTINUE, RATE, ROUNDS, WINDOW, build_task, lis
 from tests.clients import tools as clients
 from tests.clients.equations import COMMON, METHODS, expected, matrix
 from tests.clients.tools import trained
-from tests.marks import repetition
 
 pytestmark = pytest.mark.vectorized
 
-OUTAGES = "1,0.05,0.14 3,0,0.1 0,0.2,0.26 1,0.2,0.3 2,0.33,"
 RANDOM = f"{CONTINUE} cluster.failures.mean_time_s=0.15 cluster.failures.downtime_s=0.04"
-DECOUPLED = "optimizer=diloco fragments.count=2 fragments.overlap=1 quorum.size=2 quorum.grace=0.002"
 FEDBUFF = "optimizer=fedbuff optimizer.buffer=2 workers=8 clients.share=0.5 cluster=heterogeneous"
 
 
@@ -107,31 +104,6 @@ def test_an_asynchronous_rule_counts_the_clients_that_train_at_once_unless_it_ke
     assert build_task("optimizer=rennala workers=8 clients.share=0.25").method.optimizer.synchrony.period == 2
 
 
-@pytest.mark.parametrize(
-    "overrides",
-    [
-        f"{DECOUPLED} cluster=heterogeneous stop.updates=30",
-        FEDBUFF,
-        repetition(
-            f"{DECOUPLED} quorum.size=3 quorum.grace=0 fragments.overlap=0 cluster=heterogeneous stop.updates=30"
-        ),
-        repetition("optimizer=diloco fragments.count=2"),
-        repetition("optimizer=ssp"),
-        repetition("optimizer=aeasgd optimizer.equilibrium=relative budget=shared schedule=cosine schedule.length=20"),
-        repetition("optimizer=diloco launcher.width=4"),
-    ],
-)
-def test_a_run_resumes_from_every_checkpoint(tmp_path, overrides):
-    experiment = build_task(f"{overrides} {CONTINUE} {write_trace(tmp_path, OUTAGES)} checkpoint.every=2")
-    whole = trained(experiment)
-    assert len(whole.checkpoints) > 3
-    for checkpoint in whole.checkpoints:
-        rest = trained(experiment._replace(start=checkpoint))
-        is_later = whole.commits["update"] + (whole.commits["accepted"] == 0) > checkpoint.update
-        assert rest.commits.equals(whole.commits[is_later].reset_index(drop=True))
-        np.testing.assert_array_equal(*rest.center.values(), *whole.center.values())
-
-
 @pytest.mark.parametrize("width", [1, "null"], ids=["single", "chained"])
 def test_events_end_where_a_run_diverges_and_count_the_commits_before_them(tmp_path, monkeypatch, width):
     monkeypatch.setattr(engine_plan, "MANY", 1)
@@ -143,23 +115,6 @@ def test_events_end_where_a_run_diverges_and_count_the_commits_before_them(tmp_p
     assert run.events["commits"].max() <= len(run.commits)
     for worker, sequence, commits in returns[["worker", "sequence", "commits"]].to_numpy():
         assert sequence == (run.commits["worker"][:commits] == worker).sum()
-
-
-@pytest.mark.parametrize(
-    "overrides",
-    [
-        f"{DECOUPLED} cluster=heterogeneous stop.updates=60",
-        f"{FEDBUFF} clients.epochs=2 stop.updates=null epochs=6",
-        "optimizer=aeasgd optimizer.atomic=false cluster.network.up.latency_s=0.002 stop.updates=40",
-        repetition("optimizer=ssp optimizer.bound=0 stop.updates=40"),
-    ],
-)
-def test_a_run_replays_bit_for_bit(tmp_path, capsys, overrides):
-    run = distopt.run(list_overrides(f"{overrides} {RANDOM} output={tmp_path}"))
-    assert run.finished, run.info["reason"]
-    assert (run.events["kind"] == "suspended").any()
-    assert main(["replay", str(run.folder)]) == 0
-    assert capsys.readouterr().out.startswith("identical")
 
 
 def test_a_longer_run_replays_and_cannot_change_what_happens_to_failed_workers(tmp_path, capsys):

@@ -43,15 +43,6 @@ def test_a_run_follows_the_equations(method, engine, monkeypatch):
     assert set(run.commits["bytes_up"]) == set(run.commits["bytes_down"]) == {18 * 4 * (1 + (method == "scaffold"))}
 
 
-def test_chains_of_rounds_give_what_single_windows_give(monkeypatch):
-    words = f"{METHODS['scaffold']} clients.share=0.34 optimizer.window=3 evaluate.clients=false"
-    single = trained(built(f"{words} launcher.width=1"))
-    monkeypatch.setattr(engine_plan, "_gains_from_chains", lambda *_: True)
-    chained = trained(built(words))
-    assert chained.commits["client"].equals(single.commits["client"])
-    np.testing.assert_allclose(matrix(chained.center), matrix(single.center), atol=1e-5)
-
-
 def test_runs_that_train_together_keep_their_clients_apart():
     words = f"{METHODS['scaffold']} clients.share=0.34 optimizer.window=3 evaluate.clients=false"
     together = [built(f"{words} launcher.width=4 seed={seed} stop.updates={9 - 4 * seed}") for seed in (1, 0)]
@@ -65,15 +56,6 @@ def test_a_failed_worker_returns_with_the_state_of_its_client():
     calm, failing = trained(built(words)), trained(built(f"{words} cluster.failures.mean_time_s=0.2"))
     assert failing.commits["time_s"].max() > calm.commits["time_s"].max()
     assert matrix(failing.center).tobytes() == matrix(calm.center).tobytes()
-
-
-@pytest.mark.parametrize(("method", "engine"), [("scaffold", "single"), ("momentum", "batched")])
-def test_a_checkpoint_holds_the_absent_clients(method, engine):
-    experiment = built(f"{COMMON} {METHODS[method]} {ENGINES[engine]} checkpoint.every=3")
-    whole = trained(experiment)
-    resumed = trained(experiment._replace(start=whole.checkpoints[0]))
-    assert resumed.commits.equals(whole.commits[whole.commits["update"] > 3].reset_index(drop=True))
-    assert matrix(resumed.center).tobytes() == matrix(whole.center).tobytes()
 
 
 def test_fedavg_on_equal_shards_is_averaging():

@@ -1,68 +1,6 @@
 """Runs without a server: one engine does what the other does, and what a run leaves tells what happened."""
 
-from pathlib import Path
-from typing import Any
-
-import numpy as np
-import pytest
-
-import distopt
-from tests.launchers.checkpointed import BOOTH, FAILING, train
-from tests.launchers.records import REPEATED, assert_same, center
-from tests.marks import repetition
-
-EXACTLY = ("update", "worker", "staleness", "partner", "time_s", "steps", "sequence", "bytes_up", "bytes_down")
-
-
-@pytest.mark.parametrize(
-    "overrides",
-    [
-        ["optimizer=sgp", "optimizer.overlap=2", *BOOTH],
-        ["optimizer=adpsgd", "cluster.step.law=exponential", *BOOTH],
-        repetition(["optimizer=dpsgd", "optimizer.order=cta", "topology=path", *BOOTH, *FAILING]),
-        repetition(["optimizer=gossip_pga", "optimizer.period=3", *BOOTH]),
-        repetition(["optimizer=choco", "model=logistic"]),
-        repetition(["optimizer=noloco", "model=logistic"]),
-        repetition(["optimizer=adpsgd", *BOOTH, *FAILING]),
-    ],
-    ids=" ".join,
-)
-def test_windows_in_batches_are_the_same_run(overrides: list[str]) -> None:
-    one, many = (train([*overrides, "checkpoint.every=null", f"launcher.width={width}"]) for width in (1, 4))
-    assert [told(row) for row in one[0]] == [told(row) for row in many[0]]
-    assert len(one[1]) == len(many[1])
-    for name, values in one[3].center.items():
-        np.testing.assert_allclose(many[3].center[name], values, rtol=1e-4, atol=1e-5)
-
-
-def told(row: dict[str, Any]) -> dict[str, Any]:
-    return {name: row[name] for name in EXACTLY if name in row}
-
-
-@pytest.mark.parametrize(
-    "overrides",
-    [
-        ["optimizer=sgp", "optimizer.overlap=1"],
-        ["optimizer=adpsgd", "cluster.failures.mean_time_s=0.5"],
-        repetition(["optimizer=dpsgd", "cluster.failures.mean_time_s=0.5"]),
-        repetition(["optimizer=choco"]),
-        repetition(["optimizer=gossip_pga", "optimizer.period=2"]),
-    ],
-    ids=" ".join,
-)
-def test_the_replay_of_a_run_has_the_same_bits(tmp_path: Path, overrides: list[str]) -> None:
-    common = ["model=logistic", "dataset=digits", "workers=4", "epochs=1", "evaluate.points=2", "launcher.width=1"]
-    common = [*common, "optimizer.window=3", f"output={tmp_path}"]
-    original = distopt.run(["launcher=sim", "cluster=heterogeneous", *common, *overrides])
-    again = distopt.run(
-        ["launcher=replay", f"launcher.trace={original.folder}", *(o for o in common if "width" not in o)]
-        + [o for o in overrides if not o.startswith("cluster")]
-    )
-    assert again.status == "done"
-    assert center(again) == center(original)
-    assert_same(again.commits, original.commits, REPEATED)
-    if "partner" in original.commits:
-        assert set(original.commits["partner"]) <= {0, 1, 2, 3, -1}
+from tests.launchers.checkpointed import BOOTH, train
 
 
 def test_an_evaluation_tells_of_the_mean_and_of_single_replicas() -> None:

@@ -10,7 +10,6 @@ from tests.launchers.records import REPEATED, assert_same, center
 
 BOOTH = "model=booth dataset=none workers=5 optimizer.window=3 steps=30 evaluate.every=1 cluster.step.law=exponential"
 QUEUED, BUSY = "cluster.server.pull=queued", "cluster.server.seconds=0.02"
-FAILING = "cluster.failures.mean_time_s=0.05 cluster.failures.downtime_s=0.05"
 
 
 def run(folder, overrides, launcher="launcher=sim launcher.width=1"):
@@ -44,21 +43,6 @@ def test_without_a_queue_the_run_is_that_of_an_immediate_pull(tmp_path):
     queued, immediate = run(tmp_path, QUEUED), run(tmp_path, "")
     assert center(queued) == center(immediate)
     assert_same(queued.commits, immediate.commits, REPEATED)
-
-
-@pytest.mark.parametrize(
-    "more",
-    [
-        f"optimizer=adag {FAILING}",
-        "optimizer=downpour optimizer.fetch=2 optimizer.warm_start=3",
-        "optimizer=fedbuff cluster.network.shared=true cluster.network.down.bytes_per_s=1000",
-    ],
-)
-def test_a_run_replays(tmp_path, more):
-    original = run(tmp_path, f"{QUEUED} {BUSY} {more}")
-    again = run(tmp_path, f"{QUEUED} {BUSY} {more}", f"launcher=replay launcher.trace={original.folder}")
-    assert center(again) == center(original) != center(run(tmp_path, f"{BUSY} {more}"))
-    assert_same(again.commits, original.commits, REPEATED)
 
 
 @pytest.mark.parametrize(("optimizer", "warns"), [("aeasgd", True), ("ssp", True), ("averaging", False)])

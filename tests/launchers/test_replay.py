@@ -86,23 +86,6 @@ def test_a_trace_of_another_configuration_is_refused_with_what_differs(tmp_path:
         replayed(tmp_path, original.folder, "workers=3", "epochs=1", "optimizer.gamma=0.5")
 
 
-@pytest.mark.parametrize("optimizer", ["adag", repetition("softsync"), repetition("easgd"), repetition("backup")])
-def test_a_run_whose_workers_failed_is_repeated_from_its_events(tmp_path: Path, optimizer: str) -> None:
-    failing = [*FAILING, f"optimizer={optimizer}"]
-    original = distopt.run(["launcher=sim", *failing, f"output={tmp_path}"])
-    assert set(original.events["kind"]) == {"lost", "returned"}
-    returns = original.events.query("kind == 'returned'").reset_index(drop=True)
-    assert (returns["lost_steps"] > 0).all()
-    again = replayed(tmp_path, original.folder, *failing)
-    assert center(again) == center(original)
-    assert_same(again.commits, original.commits, REPEATED)
-    told = ["update", "worker", "sequence", "owner", "first_step", "lost_steps"]
-    assert_same(again.events, returns, told)
-    if optimizer == "adag":
-        batched = distopt.run(["launcher=sim", "launcher.width=4", *failing, f"output={tmp_path}"])
-        assert_same(batched.events, original.events, [*told, "time_s"])
-
-
 def test_a_run_whose_workers_failed_is_refused_without_its_events(tmp_path: Path) -> None:
     original = distopt.run(["launcher=sim", *FAILING, f"output={tmp_path}"])
     (original.folder / "events.parquet").unlink()

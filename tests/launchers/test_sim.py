@@ -8,8 +8,7 @@ import pytest
 import distopt
 from distopt.errors import ConfigError
 from distopt.runs.results import Run
-from tests.launchers.records import assert_complete, assert_same, staleness_from_order
-from tests.marks import repetition
+from tests.launchers.records import assert_complete, staleness_from_order
 
 pytestmark = pytest.mark.vectorized
 
@@ -18,20 +17,6 @@ SMALL = ["launcher=sim", "workers=4", "epochs=4", "evaluate.points=4", "cluster=
 
 def run(folder: Path, *overrides: str) -> Run:
     return distopt.run([*SMALL, f"output={folder}", *overrides])
-
-
-def center(finished: Run) -> dict[str, bytes]:
-    with np.load(finished.folder / "model.npz") as model:
-        return {name: model[name].tobytes() for name in model.files}
-
-
-@pytest.mark.parametrize("optimizer", ["adag", repetition("easgd"), repetition("dynsgd")])
-def test_the_same_seed_gives_the_same_bits(tmp_path: Path, optimizer: str) -> None:
-    a, b, other = (run(tmp_path, f"optimizer={optimizer}", f"seed={seed}") for seed in (3, 3, 4))
-    assert center(a) == center(b) != center(other)
-    assert_same(a.commits, b.commits, list(a.commits.columns))
-    assert_same(a.evals, b.evals, list(a.evals.columns))
-    assert a.info["fingerprint"] == b.info["fingerprint"] != other.info["fingerprint"]
 
 
 @pytest.mark.parametrize("optimizer", ["adag", "easgd"])

@@ -46,7 +46,7 @@ def judge(drawn, names):
         return record
     except Exception:
         return record | {"laws": {"totals": traceback.format_exc()}}
-    for name in names:
+    for name in filter(LAWS.get, names):  # that of refusals is above
         try:
             record["laws"][name] = LAWS[name](drawn, run)
         except Exception as error:
@@ -64,7 +64,7 @@ def list_violations(record):
 def shrink(drawn, law):
     """Return the overrides without the features that a violation does not need. Hypothesis would take many minutes."""
     for feature in drawn.features:
-        smaller = judge(drawn.drop(feature), LAWS.keys() & {law})
+        smaller = judge(drawn.drop(feature), [law])
         drawn = smaller["drawn"] if law in list_violations(smaller) else drawn
     return " ".join(drawn.spell())
 

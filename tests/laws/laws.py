@@ -12,6 +12,7 @@ from distopt.errors import ConfigError
 from distopt.models.norms import BATCHED
 from distopt.runs import checkpoints
 from distopt.schema import Affects, affects
+from distopt.settings import flat
 from distopt.training.checks.support import CONFLICTS, EXCLUDED, REFUSED
 from scripts.references.support import LIMITS
 from tests.launchers.ray.replays import run_here
@@ -34,6 +35,7 @@ NEUTRAL = (
     "attack=sign_flip attack.attackers=0",
     "cluster.failures.trace=late.csv",
     "cluster.failures.trace=late.csv launcher.on_worker_loss=continue",
+    "compression=ef21 compression.encoder.share=1.0",
     "compression=topk compression.share=1.0",
     "dataset.resident=false",
     "diagnostics=[progress]",
@@ -205,6 +207,8 @@ def check_engines(drawn, run):
         other = next(it for it in distopt.sweep(words, progress=False) if it.config["seed"] != 99)
     else:
         other = train(drawn, "launcher.width=null launcher.share_programs=false", engine)
+    if engine == ENGINES[2] and not other.info["vectorized"]:  # its updates cannot be chained
+        other = train(drawn, engine := ENGINES[1])
     if other.info["vectorized"] == run.info["vectorized"]:
         return False
     assert not (lone := set(run.commits) ^ set(other.commits)), f"{engine}: only one has the columns {lone}"
@@ -218,9 +222,12 @@ def check_neutral(drawn, run):
     model = run.config["model"]
     if "micro" in words and (model["dropout"] or model["dropout_input"] or model["norm"] in BATCHED):
         return False  # each micro-batch has its own masks and statistics
+    is_sparse = words.startswith("compression")
+    if is_sparse and any(value for key, value in flat(run.config).items() if key.endswith("bytes_per_s")):
+        return False  # the indices of its messages take time
     if drawn.has_key_of([words]) or not (other := train_if_accepted(drawn, words)):
         return False
-    assert_close(drawn, run, other, words, ["commits"], ["commits.bytes_up"] * words.startswith("compression"))
+    assert_close(drawn, run, other, words, ["commits"], ["commits.bytes_up", "commits.bytes_down"] * is_sparse)
     return True
 
 

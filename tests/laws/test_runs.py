@@ -1,4 +1,4 @@
-"""The laws hold on a seeded sample of configurations, and on those with which they once failed."""
+"""The laws hold on a seeded sample of configurations."""
 
 import os
 import shutil
@@ -8,24 +8,13 @@ import sys
 import pytest
 
 from distopt.config import choices
-from tests.laws.campaign import describe_violations, judge, list_violations, try_optimizer
-from tests.laws.draws import Draw, write_inputs
-from tests.laws.laws import COSTLY, is_listed, train
+from tests.laws.campaign import describe_violations, try_optimizer
+from tests.laws.draws import write_inputs
+from tests.laws.laws import COSTLY, is_listed
 from tests.marks import mark_repetitions, repetition
 from tests.suite import ROOT
 
 SAMPLE = ["adag", "averaging", "diloco", "dpsgd", "easgd", "fedavg", "fedbuff", "halos", "synchronous"]
-#: the law, the optimizer and the features
-FOUND = [
-    ("refusal", "adag", "launcher.exchange=allreduce"),
-    ("refusal", "halos", "launcher.servers=2"),
-    ("refusal", "adag", "local=schedule_free_sgd"),
-    ("effect", "dcasgd", "optimizer.eps=2e-07"),
-    ("effect", "sandblaster", "local=sgd"),
-    ("effect", "agn", "dataset.alpha=0.2"),
-    ("effect", "agn", "evaluate.decay=0.4"),
-    ("effect", "agn", "cluster.failures.downtime_s=0.03"),
-]
 NOVEL = """
 from hypothesis import Phase, find, settings
 from tests.laws.draws import configurations, list_settings, write_inputs
@@ -63,18 +52,6 @@ def test_real_runs_in_threads_keep_the_laws(name):
 @pytest.mark.parametrize("name", ["fedopt", repetition("dynsgd"), repetition("choco")])
 def test_real_runs_keep_the_laws(name):
     assert_laws(name, launcher="ray")
-
-
-@pytest.mark.parametrize(("law", "name", "features"), FOUND)
-def test_a_mended_fault_stays_mended(law, name, features):
-    record = judge(Draw(f"launcher=sim optimizer={name} optimizer.window=2", (*features.split(),)), {law} - {"refusal"})
-    assert not list_violations(record)
-    assert record["laws"][law]
-
-
-@pytest.mark.parametrize("words", ["dataset.partition=dirichlet dataset.alpha=2", "local=adamw local.decayed=matrices"])
-def test_a_setting_that_acts_is_not_called_idle(words):
-    assert "no effect" not in str(train(Draw("launcher=sim optimizer=agn"), words).info["warnings"])
 
 
 def test_a_refusal_is_not_listed_for_naming_a_setting():

@@ -193,19 +193,6 @@ def test_the_center_is_evaluated_with_statistics_of_its_own(
 
 
 @pytest.mark.parametrize(
-    ("optimizer", "norm"),
-    [("adag", "batch"), repetition("easgd", "batch"), repetition("ensemble", "batch"), repetition("adag", "whitening")],
-)
-def test_both_engines_and_a_replay_agree(tmp_path: Path, optimizer: str, norm: str) -> None:
-    overrides = [*RUN, "epochs=3", f"optimizer={optimizer}", f"model.norm={norm}", f"output={tmp_path}"]
-    one, other = (distopt.run([*overrides, "launcher=sim", f"launcher.width={width}"]) for width in (1, 4))
-    np.testing.assert_allclose(other.evals["loss"], one.evals["loss"], rtol=1e-3)
-    again = distopt.run([*overrides, "launcher=replay", f"launcher.trace={one.folder}"])
-    assert center(again) == center(one)
-    np.testing.assert_array_equal(again.evals["loss"].iloc[-2:], one.evals["loss"].iloc[-2:])
-
-
-@pytest.mark.parametrize(
     ("overrides", "told"),
     [
         (["model.norm=instance"], "model.norm=instance must be one of none, batch, layer, group, whitening"),

@@ -1,13 +1,11 @@
 """Identities between optimizers: what must agree does, to the bit where the arithmetic is the same."""
 
-from pathlib import Path
 from typing import Any
 
 import jax.numpy as jnp
 import numpy as np
 import pytest
 
-import distopt
 from distopt.optimizers.aeasgd import aeasgd, pulling
 from distopt.optimizers.agn import agn
 from distopt.optimizers.averaging import averaging
@@ -15,7 +13,6 @@ from distopt.optimizers.easgd import easgd
 from distopt.optimizers.parts import additive, mean
 from distopt.rules import BARRIER, Commits, DistributedOptimizer, Window
 from distopt.testing import train
-from tests.marks import repetition
 from tests.optimizers.tools import centers
 from tests.small import ADAM, BEALE, SGD, UNEVEN, blobs, experiment
 
@@ -204,15 +201,3 @@ def test_an_elastic_exchange_of_1_over_n_for_the_center_and_then_1_for_the_worke
     for end in ends:
         there, _ = pulling(1.0).adopt((), Window(start, end, jnp.int32(1), center=center), ())
         np.testing.assert_allclose(there, center, rtol=1e-5)
-
-
-@pytest.mark.parametrize("optimizer", ["adag", repetition("aeasgd"), repetition("averaging")])
-def test_replaying_a_recorded_order_gives_the_same_bits(optimizer: str, tmp_path: Path) -> None:
-    common = [f"optimizer={optimizer}", "optimizer.window=4", "workers=3", "epochs=1", "evaluate.points=3"]
-    common += ["model.hidden=[8]", "model.dropout=0.2", f"output={tmp_path}"]
-    first = distopt.run([*common, "launcher=sim", "launcher.width=1"])
-    second = distopt.run([*common, "launcher=replay", f"launcher.trace={first.folder}"])
-    with np.load(first.folder / "model.npz") as a, np.load(second.folder / "model.npz") as b:
-        assert all(np.array_equal(a[name], b[name]) for name in a.files)
-    order = ["update", "worker", "staleness", "steps", "loss", "commit_norm", "distance"]
-    assert first.commits[order].equals(second.commits[order])

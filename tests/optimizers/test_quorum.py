@@ -1,19 +1,16 @@
 """Updates that wait for some of the workers."""
 
 from collections import Counter
-from pathlib import Path
 from typing import Any
 
 import numpy as np
 import pytest
 
-import distopt
 from distopt.cluster import Cluster, Law, Workload, schedule
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.rules.synchrony import BARRIER, Synchrony
 from tests.launchers.checkpointed import BOOTH, train
-from tests.launchers.records import center
 
 PLAIN = [*BOOTH, "optimizer=diloco", "local=sgd", "local.learning_rate=0.01", "checkpoint.every=null"]
 
@@ -55,14 +52,6 @@ def test_workers_that_were_late_go_on_with_the_fragment_of_the_others() -> None:
     assert {worker for _, worker in applied} == {row["worker"] for row in commits if not row["accepted"]} == {0, 1, 2}
     assert sum(row["accepted"] for row in commits) > 0.8 * len(commits)
     assert evals[-1]["loss"] < 0.01 * evals[0]["loss"]
-
-
-def test_runs_with_a_grace_time_are_repeated_bit_by_bit(tmp_path: Path) -> None:
-    given = ["fragments.count=3", "fragments.overlap=2", "quorum.size=2", "quorum.grace=0.01", "optimizer=diloco"]
-    given += ["workers=4", "optimizer.window=4", "steps=40", f"output={tmp_path}", "model=logistic"]
-    run = distopt.run(["launcher=sim", "cluster=stragglers", *given])
-    again = distopt.run(["launcher=replay", f"launcher.trace={run.folder}", *given])
-    assert center(again) == center(run)
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,5 @@
 """Unequal data and speeds: where methods settle on quadratics, against closed forms, and what they equal."""
 
-from pathlib import Path
 from typing import Any
 
 import jax.numpy as jnp
@@ -8,7 +7,6 @@ import numpy as np
 import optax
 import pytest
 
-import distopt
 from distopt import optimizers
 from distopt.errors import ConfigError
 from distopt.optimizers.ace import ace
@@ -238,27 +236,6 @@ def test_ringleader_does_not_wait_for_ever_for_a_worker_it_forgets() -> None:
 def test_one_worker_alone_is_sequential(name: str) -> None:
     alone = centers(name, [0] * 8, workers=1, settings={"forget_after": None})
     np.testing.assert_allclose(alone, centers("sequential", [0] * 8, workers=1), rtol=1e-6)
-
-
-SMALL = ["workers=3", "epochs=2", "model=logistic", "local=sgd", "optimizer.window=4", "evaluate.points=1"]
-
-
-@pytest.mark.parametrize(
-    "name", ["fednova", repetition("scaffold"), repetition("ca2fl"), repetition("ringleader"), repetition("rescaled")]
-)
-def test_every_engine_gives_the_server_the_same(tmp_path: Path, name: str) -> None:
-    """Among others the steps of windows, and the state of a worker's rule to its corrections."""
-    cluster = ["cluster=heterogeneous", "cluster.step.spread=1"]
-    run = distopt.run(["launcher=sim", *SMALL, *cluster, f"optimizer={name}", f"output={tmp_path}"])
-    one = distopt.run(["launcher=sim", "launcher.width=1", *SMALL, *cluster, f"optimizer={name}", f"output={tmp_path}"])
-    again = ["launcher=replay", f"launcher.trace={one.folder}", *SMALL, f"optimizer={name}", f"output={tmp_path}"]
-    repeated = distopt.run(again)
-    if name == "fednova":
-        assert one.commits.groupby("update")["steps"].nunique().max() > 1
-    for column in ("worker", "staleness", "update", "steps"):
-        assert run.commits[column].equals(one.commits[column])
-    np.testing.assert_allclose(run.commits["commit_norm"], one.commits["commit_norm"], rtol=1e-3)
-    assert repeated.commits["commit_norm"].equals(one.commits["commit_norm"])
 
 
 @pytest.mark.parametrize("wrap", [counted, lambda rule: compressed(rule, NOTHING, error_feedback=True)])

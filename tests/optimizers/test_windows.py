@@ -13,8 +13,7 @@ from distopt.optimizers.easgd import easgd
 from distopt.optimizers.post_local import post_local
 from distopt.rules.windows import count, lengths
 from distopt.runs.results import Run
-from tests.launchers.records import assert_complete, assert_same
-from tests.marks import repetition
+from tests.launchers.records import assert_same
 from tests.optimizers.tools import array, centers, equal, window
 from tests.small import BEALE, SGD
 
@@ -77,20 +76,6 @@ def test_slower_workers_commit_as_often_with_dynamic_local_updates(tmp_path: Pat
     longest = run.commits.groupby("worker")["steps"].max()
     assert longest.tolist() == [4, 1, 4]  # floor(4 / 2.5)
     assert run.commits["steps"].sum() == run.info["local_steps"]
-
-
-@pytest.mark.parametrize(
-    ("optimizer", "settings"),
-    [("async_diloco", ["optimizer.dynamic=true", *UNEQUAL]), repetition("post_local", ["optimizer.warmup=5"])],
-)
-def test_every_engine_and_the_replay_take_the_same_windows(tmp_path: Path, optimizer: str, settings: list[str]) -> None:
-    single, batched = (simulate(tmp_path, optimizer, *settings, f"launcher.width={width}") for width in (1, 4))
-    assert_complete(single.commits, workers=3)
-    assert_same(single.commits, batched.commits, ["worker", "steps", "time_s", "staleness"])
-    np.testing.assert_allclose(single.commits["loss"], batched.commits["loss"], rtol=1e-4)
-    again = replay(tmp_path, single, *settings)
-    assert center(again) == center(single)
-    assert_same(again.commits, single.commits, REPEATED)
 
 
 @pytest.mark.parametrize("explore", [True, False])

@@ -1,12 +1,9 @@
 """A run that is done has used its budget or says why not, and its traffic is that of its prediction."""
 
-import json
-
 import numpy as np
 import pytest
 
 import distopt
-from distopt.cli import main
 from distopt.optimizers.robust.attacks import ATTACKS
 
 SHARDS = "launcher=sim model=logistic optimizer=synchronous workers=5 dataset.partition=dirichlet dataset.alpha=0.1"
@@ -50,32 +47,6 @@ def test_an_attack_without_attackers_is_no_attack(tmp_path, attack):
 def test_a_stored_attack_without_attackers_still_ends_early(tmp_path):
     run = distopt.run(SHARDS, "attack=noise attack.attackers=0 release='0.10'", output=tmp_path)
     assert list_budget_warnings(run)
-
-
-@pytest.mark.parametrize("engine", ["", "launcher.width=1"])
-@pytest.mark.parametrize(
-    "settings",
-    [
-        f"optimizer=diloco {OUTAGES}",
-        f"optimizer=diloco {OUTAGES} launcher.on_worker_loss=continue",
-        f"optimizer=averaging {OUTAGES} cluster.network.collective=ring",
-        f"optimizer=downpour optimizer.fetch=2 {OUTAGES}",
-        f"optimizer=ringmaster optimizer.threshold=2 {OUTAGES}",
-        f"optimizer=easgd {OUTAGES}",
-        f"optimizer=hierarchical {OUTAGES}",
-        f"optimizer=dpsgd {OUTAGES}",
-        "optimizer=downpour optimizer.warm_start=2",
-    ],
-)
-def test_a_run_has_the_traffic_of_its_prediction(tmp_path, capsys, settings, engine):
-    words = f"{BOOTH} {settings} {engine}"
-    assert main(["predict", *words.split(), "--format=json"]) == 0
-    predicted = json.loads(capsys.readouterr().out)
-    run = distopt.run(words, output=tmp_path)
-    assert [run.summary[name] for name in ("bytes_up", "bytes_down")] == [
-        predicted["bytes_up"],
-        predicted["bytes_down"],
-    ]
 
 
 @pytest.mark.parametrize(("release", "counts_returns"), [("0.11", True), ("0.10", False)])

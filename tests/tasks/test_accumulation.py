@@ -4,15 +4,13 @@ import jax
 import numpy as np
 import pytest
 
-import distopt
 from distopt import models
-from distopt.config import choices, compose, validate
+from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.tasks import tokens
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.building import build
 from distopt.training.plan.flops import step_bytes
-from tests.marks import mark_repetitions
 
 SMALL = ["launcher=sim", "workers=2", "steps=4", "batch_size=8", "evaluate.points=1", "local=sgd"]
 GPT = {"name": "gpt", "width": 8, "layers": 1, "heads": 1}
@@ -34,13 +32,6 @@ def test_micro_batches_give_the_loss_the_sums_and_the_gradient_of_the_batch(case
     params, state = jax.tree.map(lambda leaf: leaf + 0.1, task.init(key))
     whole, parts = (jax.jit(value_and_grad(task, micro))(params, state, batch, key) for micro in (None, 2))
     jax.tree.map(lambda a, b: np.testing.assert_allclose(a, b, rtol=1e-4, atol=1e-6), whole, parts)
-
-
-@pytest.mark.parametrize("name", mark_repetitions(choices("optimizer"), ["scaffold", "sandblaster"]))
-def test_accumulation_leaves_every_optimizers_result(name, tmp_path):
-    words = [*SMALL, "workers=4", f"optimizer={name}", f"output={tmp_path}"]
-    whole, parts = (distopt.run([*words, f"micro_batch_size={micro}"]).params for micro in ("null", 2))
-    jax.tree.map(lambda a, b: np.testing.assert_allclose(a, b, rtol=1e-3, atol=1e-5), whole, parts)
 
 
 def built(*words):

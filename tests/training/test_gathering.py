@@ -76,11 +76,8 @@ def trained(folder: Path, launcher: str, resident: object, *more: str) -> Run:
     "more",
     [
         ["launcher.width=1"],
-        repetition(["launcher.width=4", "cluster.failures.mean_time_s=0.1", "cluster.failures.downtime_s=0.05"]),
-        repetition(["optimizer=zealous"]),
         repetition(["model=cnn", "dataset=digits", "launcher.width=1"]),
         repetition(["model=gpt", "dataset=pydoc", "dataset.context=16", "batch_size=4", "launcher.width=1"]),
-        repetition(["optimizer=ensemble", "model.norm=batch"]),
     ],
     ids=str,
 )

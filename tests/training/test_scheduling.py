@@ -12,22 +12,18 @@ from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.optimizers.schedules import Clock, build
 from distopt.runner.run import run_together
-from distopt.runs.results import Run
 from distopt.testing import train
 from distopt.training import building
 from distopt.training.checks.warnings import warnings_of
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.worker_programs import Replica
-from tests.launchers.records import assert_same
-from tests.marks import repetition
 from tests.small import BOOTH, SGD, experiment
 
 pytestmark = pytest.mark.vectorized
 
 COSINE = {"name": "cosine", "clock": None, "length": None, "warmup": 0.25, "final": 0.1}
 RATE = SGD["learning_rate"]
-REPEATED = ["worker", "staleness", "update", "steps", "loss", "commit_norm", "sequence", "clock", "rate"]
 
 
 def booth(optimizer: str, *, workers: int = 2, window: int = 3, steps: int = 12, **more: Any) -> Experiment:
@@ -185,36 +181,6 @@ def test_where_commits_are_gradients_the_server_follows_the_schedule() -> None:
     for s in range(4):
         x = x - RATE * factor(s, 4) * gradient(x)
     np.testing.assert_allclose(trained.center["x"], x, rtol=1e-5)
-
-
-def scheduled(folder: Path, launcher: str, *more: str) -> Run:
-    common = ["workers=3", "steps=20", "model=logistic", "local=sgd", "schedule=cosine", "evaluate.points=2"]
-    return distopt.run([f"launcher={launcher}", *common, f"output={folder}", *more])
-
-
-@pytest.mark.parametrize("clock", ["samples", repetition("steps"), repetition("updates")])
-def test_both_engines_and_the_replay_schedule_alike(tmp_path: Path, clock: str) -> None:
-    chosen = f"schedule.clock={clock}"
-    alone = scheduled(tmp_path, "sim", chosen, "launcher.width=1", "cluster=heterogeneous")
-    together = scheduled(tmp_path, "sim", chosen, "launcher.width=4", "cluster=heterogeneous")
-    exact = ["worker", "staleness", "update", "steps", "sequence", "clock"]
-    assert_same(together.commits, alone.commits, exact)
-    np.testing.assert_allclose(together.commits["rate"], alone.commits["rate"], rtol=1e-5)
-    again = scheduled(tmp_path, "replay", chosen, f"launcher.trace={alone.folder}")
-    assert_same(again.commits, alone.commits, REPEATED)
-
-
-@pytest.mark.threads
-@pytest.mark.parametrize(("optimizer", "clock"), [("adag", "samples"), ("synchronous", "updates")])
-def test_real_runs_are_repeated_to_the_bit(tmp_path: Path, optimizer: str, clock: str) -> None:
-    chosen = [f"optimizer={optimizer}", f"schedule.clock={clock}"]
-    run = scheduled(tmp_path, "ray", *chosen)
-    assert run.status == "done", run.info["reason"]
-    again = scheduled(tmp_path, "replay", *chosen, f"launcher.trace={run.folder}")
-    assert_same(again.commits, run.commits, REPEATED)
-    with np.load(run.folder / "model.npz") as real, np.load(again.folder / "model.npz") as repeated:
-        for name in real.files:
-            np.testing.assert_array_equal(real[name], repeated[name])
 
 
 def test_seeds_of_other_budgets_have_schedules_of_their_own(tmp_path: Path) -> None:

@@ -11,7 +11,6 @@ import pytest
 
 import distopt
 from distopt import config, models, optimizers
-from distopt.cli import main
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.optimizers.parts.carried import Sent, carrying
@@ -26,7 +25,6 @@ from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.state import WorkerState
 from distopt.training.worker.worker_programs import Replica
 from distopt.trees import named
-from tests.launchers.records import assert_same
 from tests.marks import repetition
 from tests.runner.interruptions import assert_equal, cut
 
@@ -199,19 +197,6 @@ def test_they_are_the_workers_own_by_hand(tmp_path: Path, name: str) -> None:
         outputs, _ = task.forward(positions[0].params, state, data.validation, None)
         measured.append(task.measured(task.measure(outputs, data.validation), np)["loss"])
     assert run.evals["loss"].iloc[-1] == pytest.approx(np.mean(measured), rel=1e-4)
-
-
-@pytest.mark.parametrize("name", ["average", repetition("local")])
-def test_a_replay_has_the_same_bits(
-    runs: dict[str, Run], tmp_path: Path, capsys: pytest.CaptureFixture[str], name: str
-) -> None:
-    assert main(["replay", str(runs[name].folder)]) == 0
-    assert "identical" in capsys.readouterr().out
-    wide = distopt.run([*RUN, f"model.statistics={name}", "launcher.width=4", f"output={tmp_path}"])
-    assert_same(wide.commits, runs[name].commits, ["worker", "update", "staleness", "bytes_up"])
-    np.testing.assert_allclose(wide.evals["loss"], runs[name].evals["loss"], rtol=1e-3)
-    for key, value in parts(runs[name])[1].items():
-        np.testing.assert_allclose(parts(wide)[1][key], value, rtol=1e-3, atol=1e-5)
 
 
 def test_seeds_share_their_programs() -> None:

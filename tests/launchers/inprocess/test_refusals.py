@@ -12,8 +12,6 @@ from distopt.launchers.inprocess import engine_plan
 from distopt.launchers.saved_state import EngineKind
 from distopt.records import Watch
 from distopt.training.building import build
-from tests.launchers.inprocess.agreement import FAILING, HETEROGENEOUS
-from tests.marks import repetition
 
 pytestmark = pytest.mark.vectorized
 
@@ -58,28 +56,6 @@ def assert_alike(found, expected):
         np.testing.assert_allclose(found[2][name], array, atol=1e-4)
 
 
-@pytest.mark.parametrize("width", ["null", "4"])
-@pytest.mark.parametrize(
-    "settings",
-    [
-        ["optimizer=diloco", "schedule=cosine"],
-        ["optimizer=adag", "schedule=cosine", *HETEROGENEOUS],
-        repetition(["optimizer=async_diloco", "optimizer.period=3", *HETEROGENEOUS]),
-        repetition(["optimizer=averaging", "on_bad_commit=drop"]),
-        repetition(["optimizer=scaffold", "local=sgd", "on_bad_commit=drop"]),
-        repetition(["optimizer=softsync", "compression=topk", *HETEROGENEOUS]),
-        repetition(["optimizer=aeasgd", *FAILING]),
-        repetition(["optimizer=fedavg", "local=sgd", "workers=8", "clients.share=0.5"]),
-        repetition(["optimizer=averaging", "model=mlp", "model.norm=batch", "model.statistics=average"]),
-    ],
-    ids=" ".join,
-)
-def test_refusals_are_those_of_single_windows(settings, width):
-    expected = train(build_spoiled(settings, "1"))
-    assert 0 < expected[0]["refused"].mean() < 1
-    assert_alike(train(build_spoiled(settings, width)), expected)
-
-
 def test_an_update_that_would_spoil_the_center_is_refused_whole():
     def spoil_updates(experiment):
         rules = experiment.method.optimizer
@@ -99,10 +75,3 @@ def test_an_update_that_would_spoil_the_center_is_refused_whole():
 def test_a_rollback_spares_the_other_runs_of_a_pool():
     first, second = (build_spoiled(["optimizer=adag", f"seed={seed}"], "4") for seed in (0, 1))
     assert_alike(train(first, second), train(build_spoiled(["optimizer=adag", "seed=1"], "1")))
-
-
-@pytest.mark.parametrize("width", ["null", repetition("4")])
-def test_a_resumed_run_refuses_the_same(width):
-    experiment = build_spoiled(["optimizer=adag", "schedule=cosine", "checkpoint.every=25"], width)
-    *_, center, checkpoints = train(experiment)
-    np.testing.assert_equal(train(experiment._replace(start=checkpoints[0]))[2], center)

@@ -7,7 +7,6 @@ import pytest
 
 import distopt
 from distopt.cli import main
-from distopt.runs import results
 from distopt.runs.results import Run
 from tests.launchers.ray.threads import command
 from tests.marks import repetition, threads
@@ -50,15 +49,6 @@ def test_the_replay_of_a_run_that_diverged_ends_there_too(tmp_path: Path) -> Non
     run = distopt.run([*EXPLOSIVE, "optimizer=downpour", "launcher=sim", f"output={tmp_path}"])
     assert run.status == "diverged"
     assert main(["replay", str(run.folder)]) == 0
-
-
-@pytest.mark.threads
-def test_real_workers_start_over_and_the_replay_is_identical(tmp_path: Path) -> None:
-    settings = [*EXPLOSIVE, "optimizer=aeasgd", "on_bad_commit=restart", f"output={tmp_path}", "name=run"]
-    assert_some_refused(distopt.run([*settings, "launcher=ray", "launcher.workers_per_actor=2"]))
-    replayed = command("replay", str(tmp_path / "run"), cwd=tmp_path)
-    assert replayed.returncode == 0, replayed.stdout + replayed.stderr
-    assert results.load(tmp_path / "run").info["launcher"] == "ray"
 
 
 @pytest.mark.ray

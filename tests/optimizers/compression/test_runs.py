@@ -79,12 +79,3 @@ def test_the_prediction_knows_the_bytes(capsys: pytest.CaptureFixture[str]) -> N
         found[name] = json.loads(capsys.readouterr().out)
     assert found["none"]["bytes_up"] / found["topk"]["bytes_up"] == pytest.approx(2600 / 36)
     assert found["topk"]["time_s"] < found["none"]["time_s"]
-
-
-@pytest.mark.threads
-def test_the_replay_of_a_real_run_is_bit_identical(tmp_path: Path) -> None:
-    real = ["launcher=ray", "launcher.workers_per_actor=3", "optimizer=adag", "compression=qsgd", f"output={tmp_path}"]
-    run = distopt.run([*real, *SMALL])
-    assert run.status == "done"
-    assert set(run.commits["bytes_up"]) == {QSGD}
-    assert main(["replay", str(run.folder)]) == 0

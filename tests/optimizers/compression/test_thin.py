@@ -10,7 +10,6 @@ import numpy as np
 import pytest
 
 import distopt
-from distopt.cli import main
 from distopt.optimizers.agn import agn
 from distopt.optimizers.compression import apply, build, compressed, with_replies
 from distopt.optimizers.compression.ef21 import tracked
@@ -25,7 +24,7 @@ from distopt.rules import Commits, DistributedOptimizer, Result, Window
 from distopt.testing import check, train
 from tests.marks import repetition
 from tests.optimizers.compression.tools import METHODS, NOTHING, flat, random, roundtrip
-from tests.small import SGD, UNEVEN, experiment
+from tests.small import SGD, experiment
 
 TOP = {"name": "topk", "share": 0.5, "count": None, "error_feedback": True}
 SCALED = {"name": "randomk", "share": 0.5, "count": None, "unbiased": True, "seed": 0}
@@ -122,20 +121,6 @@ def test_estimates_reach_the_common_minimum_where_error_feedback_stops(momentum:
         assert descend(compressed(plain, top, error_feedback=True), 3000) > 1e-3
 
 
-@pytest.mark.parametrize(
-    "wrap",
-    [lambda rule: tracked(rule, NOTHING, 0.0), lambda rule: with_replies(rule, NOTHING)],
-    ids=["ef21", "replies"],
-)
-@pytest.mark.parametrize("name", ["agn", "synchronous"])
-def test_an_encoder_that_leaves_nothing_out_changes_nothing_but_rounding(name: str, wrap: Any) -> None:
-    plain = experiment(name, window=3, workers=3)
-    wrapped = plain.with_method(optimizer=wrap(plain.method.optimizer))
-    order = [0, 1, 2] * 6 if plain.budget.quorum > 1 else UNEVEN
-    one, other = train(plain, order), train(wrapped, order)
-    np.testing.assert_allclose(one.center["x"], other.center["x"], rtol=1e-5)
-
-
 def test_both_sides_know_the_same_of_each_worker() -> None:
     """Also after a worker has started over from the center."""
     rule = with_replies(downpour(), METHODS["int8"])
@@ -227,13 +212,3 @@ def test_what_an_optimizer_evaluates_is_found_in_the_state_of_its_own_rule(wrap:
     server = rule.server._replace(init=lambda center, workers: {"best": center})
     found = wrap(rule._replace(server=server, result=Result(lambda state: state["best"])))
     np.testing.assert_array_equal(found.result.of(found.server.init(center, 2))["w"], center["w"])
-
-
-@pytest.mark.threads
-def test_the_replay_of_a_real_run_has_the_same_bits_of_center_and_average(tmp_path: Path) -> None:
-    settings = ["launcher=ray", "launcher.workers_per_actor=3", "optimizer=adag", "model=logistic", "workers=3"]
-    settings += ["epochs=2", "evaluate.points=2", "evaluate.average=ema", f"output={tmp_path}", "compression=both"]
-    run = distopt.run([*settings, "compression@compression.commits=ef21"])
-    assert run.status == "done"
-    assert run.evals["average_loss"].notna().all()
-    assert main(["replay", str(run.folder)]) == 0

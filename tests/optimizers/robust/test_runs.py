@@ -3,7 +3,6 @@
 from pathlib import Path
 
 import numpy as np
-import pytest
 
 import distopt
 from distopt.report.comparison.compare import compare_runs
@@ -39,13 +38,6 @@ def test_virtual_time_gives_the_same_with_both_engines_and_in_a_replay(tmp_path:
     for name, array in center(one).items():
         np.testing.assert_allclose(array, center(many)[name], atol=1e-5)
     assert_equal(one, run(tmp_path, *LIARS, "launcher=replay", f"launcher.trace={one.folder}"))
-
-
-@pytest.mark.threads
-def test_a_replay_of_real_workers_has_the_same_bits(tmp_path: Path) -> None:
-    real = run(tmp_path, *LIARS, "launcher=ray")
-    assert real.status == "done"
-    assert_equal(real, run(tmp_path, *LIARS, "launcher=replay", f"launcher.trace={real.folder}"))
 
 
 def test_the_figure_has_a_line_per_fold(tmp_path: Path) -> None:

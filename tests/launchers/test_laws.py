@@ -1,0 +1,56 @@
+"""The laws of `tests/laws` where they once failed, and on mechanisms that few draws reach."""
+
+import pytest
+
+from tests.laws.campaign import judge, list_violations
+from tests.laws.draws import OVERFLOW, Draw, write_inputs
+from tests.laws.laws import train
+
+EXACT, TIMED = "engines resume replay prediction", "resume replay prediction"
+FAILING = "cluster=heterogeneous cluster.failures.mean_time_s=0.1 cluster.failures.downtime_s=0.03"
+CONTINUING = f"{FAILING} launcher.on_worker_loss=continue"
+
+
+@pytest.fixture(autouse=True)
+def inputs(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_inputs()
+
+
+@pytest.mark.parametrize(
+    ("laws", "words"),
+    [
+        ("refusal", "adag launcher.exchange=allreduce"),
+        ("refusal", "halos launcher.servers=2"),
+        ("refusal", "adag local=schedule_free_sgd"),
+        ("effect", "dcasgd optimizer.eps=2e-07"),
+        ("effect", "sandblaster local=sgd"),
+        ("effect", "agn dataset.alpha=0.2"),
+        ("effect", "agn cluster.failures.downtime_s=0.03"),
+        (EXACT, f"ssp optimizer.bound=0 {FAILING}"),  # fast workers wait
+        (EXACT, f"ringmaster optimizer.threshold=2 {FAILING}"),  # late commits are dropped
+        (EXACT, f"gem {FAILING}"),  # workers pull before they commit
+        (EXACT, f"zealous {FAILING} cluster.server.seconds=0.02"),  # the server's load ends windows
+        (EXACT, f"adpsgd {FAILING}"),  # who returns starts from its own value
+        (EXACT, "sgp optimizer.overlap=2"),
+        (EXACT, "fednova cluster=heterogeneous model.norm=batch model.statistics=average"),
+        (EXACT, "scaffold clients.share=0.5 schedule=cosine schedule.clock=samples"),
+        (EXACT, f"diloco {CONTINUING}"),
+        ("engines resume", f"diloco schedule=cosine {OVERFLOW} on_bad_commit=restart"),
+        ("engines resume", f"adag {OVERFLOW} on_bad_commit=drop launcher.width=4"),
+        (TIMED, f"diloco fragments.count=2 fragments.overlap=1 quorum.size=2 quorum.grace=0.002 {CONTINUING}"),
+        (TIMED, f"fedbuff local=sgd workers=8 clients.share=0.5 clients.epochs=1 {CONTINUING}"),
+        (TIMED, f"downpour optimizer.fetch=2 optimizer.warm_start=2 {FAILING} cluster.server.pull=queued"),
+        (TIMED, f"hierarchical optimizer.period=2 {FAILING}"),
+    ],
+)
+def test_the_laws_apply_and_hold(laws, words):
+    name, *features = words.split()
+    record = judge(Draw(f"launcher=sim optimizer={name} optimizer.window=2", (*features,)), laws.split())
+    assert not list_violations(record)
+    assert record["laws"] == dict.fromkeys(laws.split(), True)
+
+
+@pytest.mark.parametrize("words", ["dataset.partition=dirichlet dataset.alpha=2", "local=adamw local.decayed=matrices"])
+def test_a_setting_that_acts_is_not_called_idle(words):
+    assert "no effect" not in str(train(Draw("launcher=sim optimizer=agn"), words).info["warnings"])

@@ -409,6 +409,7 @@ ENGINE_CHOICE = Correction(
 )
 FUSION_EMITTERS = Correction("0.10", lambda settings: False, "shared programs come from XLA's older code generator")
 LAYER_KERNELS = Correction("0.11", lambda settings: False, "layers have slower kernels, and no commits are bundled")
+SHARED_NUMBERS = Correction("0.11", lambda settings: False, "a search compiles anew for 0, an integer or no clipping")
 SMALL_EVALUATIONS = Correction("0.11", lambda settings: False, "evaluate.share does not bound a small model")
 CONSTANT_COLUMNS = Correction("0.10", lambda settings: False, "a column that varies only by rounding is standardized")
 WRAPPED_CONFIGURATIONS = Correction("0.11", lambda settings: False, "num_labels of transformers keeps its default")

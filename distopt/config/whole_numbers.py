@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from distopt.schema import GROUPS, SETTINGS
-from distopt.schema.choices import descriptions, list_parents, packaged
+from distopt.schema.choices import descriptions, packaged, read_defaults
 from distopt.settings import MOST, Check, flat
 
 
@@ -24,7 +24,7 @@ def _convert_section(section: Mapping[str, Any], prefix: str, defaults: Mapping[
     group = prefix.partition(".")[0]
     if group in GROUPS and str(section.get("name")) in descriptions(group):  # also a choice within another one
         prefix = f"{group}."
-        defaults = _read_defaults(group, section["name"])
+        defaults = read_defaults(group, section["name"])
     converted = dict(section)
     for name, value in section.items():
         key = f"{prefix}{name}"
@@ -33,15 +33,6 @@ def _convert_section(section: Mapping[str, Any], prefix: str, defaults: Mapping[
         elif isinstance(value, float | list):
             converted[name] = _convert_setting(key, value, defaults)
     return converted
-
-
-def _read_defaults(group: str, name: str) -> dict[str, Any]:
-    """Return the defaults of a packaged choice, with those that it inherits, by their dotted keys."""
-    defaults: dict[str, Any] = {}
-    for parent in list_parents(f"{group}/{name}"):
-        defaults |= _read_defaults(group, parent)
-    own = packaged(f"{group}/{name}")
-    return defaults | flat(own if group in own else {group: own})
 
 
 def _convert_setting(key: str, value: Any, defaults: Mapping[str, Any]) -> Any:

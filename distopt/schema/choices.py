@@ -7,6 +7,8 @@ from functools import cache
 from importlib import resources
 from typing import Any
 
+from distopt.settings import flat
+
 DEEPEST = 5  # folders within a group
 SUFFIXES = (".yaml", ".yml")
 UNSEARCHED = "unsearched"  # under `tune`: why a hyperparameter has no search space
@@ -37,6 +39,15 @@ def packaged(name: str) -> Mapping[str, Any]:
 
     loaded = yaml.safe_load(resources.files("distopt.conf").joinpath(f"{name}.yaml").read_text(encoding="utf-8"))
     return {key: value for key, value in loaded.items() if key not in ("defaults", "hydra", "tune")}
+
+
+def read_defaults(group: str, name: str) -> dict[str, Any]:
+    """Return the defaults of a packaged choice, with those that it inherits, by their dotted keys."""
+    defaults: dict[str, Any] = {}
+    for parent in list_parents(f"{group}/{name}"):
+        defaults |= read_defaults(group, parent)
+    own = packaged(f"{group}/{name}")
+    return defaults | flat(own if group in own else {group: own})
 
 
 @cache

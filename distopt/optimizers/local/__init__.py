@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 import jax
+import jax.numpy as jnp
 import optax
 
 from distopt import plugins
@@ -26,9 +27,11 @@ from distopt.rules import DistributedOptimizer, Params
 from distopt.rules.layout import ARGUMENT, NO_LAYOUT, Layout
 from distopt.schema.run import RELEASE
 from distopt.settings import FLAG, TEXT, Check, list_of, number, or_null, present, problem
+from distopt.trees import either
 
 __all__ = [
     "MAKERS",
+    "NO_THRESHOLD",
     "OWN",
     "averages",
     "build",
@@ -56,6 +59,7 @@ MAKERS: dict[str, Callable[..., optax.GradientTransformation]] = {
     "schedule_free_adamw": schedule_free_adamw,
 }
 OWN = "own"  # the name in runs whose distributed optimizer brings its inner optimizer, or needs none
+NO_THRESHOLD = 2.0**127  # a `clip_norm` that clips nothing, but has the program of one that does
 DECAYING = ("muon", "schedule_free_sgd", "schedule_free_adamw")  # with the decay inside
 PATTERNS = list_of(TEXT, f"{MATRICES}, or a list of patterns of parameters' names, such as ['*/kernel']", least=1)
 
@@ -109,7 +113,7 @@ def build(
     if patterns == MATRICES:
         patterns = Matrices(layout)
     try:
-        parts = [] if clip is None else [optax.clip_by_global_norm(clip)]
+        parts = [] if clip is None else [_make_clipping(clip)]
         if settings.get("coupled_decay"):
             parts.append(optax.add_decayed_weights(weight, mask(patterns)))
             weight = 0
@@ -136,6 +140,12 @@ def build(
         return elementwise(optax.chain(*parts) if len(parts) > 1 else parts[0], separable)
     except TypeError as error:
         raise ConfigError(f"local={name}: {error}") from None
+
+
+def _make_clipping(threshold: float) -> optax.GradientTransformation:
+    """Return clipping by the global norm; `NO_THRESHOLD` spares even a gradient whose norm overflows."""
+    clipping = optax.clip_by_global_norm(threshold)
+    return optax.stateless(lambda g, _: either(jnp.equal(threshold, NO_THRESHOLD), g, clipping.update(g, ())[0]))
 
 
 def _require_movable(method: optax.GradientTransformation, settings: Mapping[str, Any], key: str, remedy: str) -> None:
@@ -174,7 +184,9 @@ def coupling(settings: Mapping[str, Any]) -> str | None:
     """Return the setting because of which a method needs whole arrays or their names; None: it is elementwise."""
     if settings["name"] == "muon":
         return "local=muon"
-    return next((f"local.{key}" for key in ("clip_norm", "max_norm", "decayed") if settings.get(key) is not None), None)
+    is_unclipped = isinstance(clip := settings.get("clip_norm"), float) and clip == NO_THRESHOLD  # it may be traced
+    keys = ("max_norm", "decayed") if is_unclipped else ("clip_norm", "max_norm", "decayed")
+    return next((f"local.{key}" for key in keys if settings.get(key) is not None), None)
 
 
 def _problem(settings: Mapping[str, Any], key: str) -> str | None:

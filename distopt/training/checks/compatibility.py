@@ -168,7 +168,7 @@ def _of_settings(spec: RunSpec, data: Dataset | None, task: Task, optimizer: Dis
             f"local.{key}={value}: optimizer={spec.recipe.optimizer.name} takes no steps of an inner optimizer; set "
             f"local.{key}={none}"
             for key, none in without.items()
-            if (value := spec.recipe.local.get(key))
+            if (value := spec.config["local"].get(key))
         ]
     if spec.limits.evaluation.requires_clients and (why := per_client.obstacle(spec, optimizer)):
         problems.append(f"evaluate.clients=true: {why}; set evaluate.clients=null")

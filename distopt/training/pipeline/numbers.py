@@ -16,7 +16,6 @@ import jax
 import jax.numpy as jnp
 import optax
 
-from distopt import settings
 from distopt.optimizers.schedules import Clock
 from distopt.rules.layout import Parameter
 from distopt.training.pipeline import debugging
@@ -39,7 +38,7 @@ def of(source: Source | None, names: tuple[str, ...] | None = None) -> Numbers:
     """Return the numbers of a configuration, or those with these names; none where nothing is known of the rules."""
     if source is None:
         return Numbers((), _vector(()))
-    given = settings.numbers(source.recipe.arguments)
+    given = source.recipe.numbers
     names = taken(source) if names is None else names
     return Numbers(names, _vector(tuple(given[name] for name in names)))
 
@@ -51,8 +50,9 @@ def taken(source: Source) -> tuple[str, ...]:
     """Return the names of the settings that programs take as arguments."""
     if debugging.is_on(source.recipe):
         return ()
-    names = tuple(settings.numbers(source.recipe.arguments))
-    key = source.key(names)
+    given = source.recipe.numbers
+    names = tuple(given)
+    key = source.key(names), tuple(map(bool, given.values()))  # at 0 the rules may lack a part
     if key not in _found:
         _found[key] = _fit(source, names)
     return _found[key]
@@ -67,7 +67,16 @@ def _fit(source: Source, names: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def _computes(source: Source, names: Sequence[str]) -> bool:
-    """Return whether rules and local method can be traced with arguments in the place of these settings."""
+    """Return whether these settings can be arguments; one that is 0 cannot if the rules then leave out a part."""
+    try:
+        parts = _trace_parts(source, names)
+        return all(map(source.recipe.numbers.get, names)) or parts == _trace_parts(source, ())
+    except Exception:  # whatever a rule that looks at a number raises
+        return False
+
+
+def _trace_parts(source: Source, names: Sequence[str]) -> Hashable:
+    """Trace rules and local method with arguments for these settings; return the structure of rules and states."""
 
     def trial(values: jax.Array) -> Any:
         method, rules, schedule = build_rules(source.with_numbers(names, values), anew)
@@ -81,13 +90,10 @@ def _computes(source: Source, names: Sequence[str]) -> bool:
         _, gradient = trial_gradient(rules, params, method.init(params))
         gradient = correct(gradient, params, params, rules.worker.init(params)) if correct else gradient
         moved = method.update(gradient, method.init(params), params, **factor)
-        return exchange(rules, params, source.recipe.clients.count_workers(rules)), moved
+        exchanged = exchange(rules, params, source.recipe.clients.count_workers(rules))
+        return exchanged, moved, jax.tree.map(lambda _: (), rules)
 
-    try:
-        jax.eval_shape(trial, jax.ShapeDtypeStruct((len(names),), jnp.float32, weak_type=True))
-    except Exception:  # whatever a rule that looks at a number raises
-        return False
-    return True
+    return jax.tree.structure(jax.eval_shape(trial, jax.ShapeDtypeStruct((len(names),), jnp.float32, weak_type=True)))
 
 
 def _pick_examples(parameters: Sequence[Parameter]) -> list[Parameter]:

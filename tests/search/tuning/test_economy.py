@@ -1,5 +1,8 @@
 """What a tuning saves in its runs, and what it leaves to the user."""
 
+from collections import OrderedDict
+
+import jax
 import pytest
 from rich.console import Console
 
@@ -11,6 +14,7 @@ from distopt.schema.overrides import Overrides
 from distopt.search.tune import tune
 from distopt.search.tuning.contenders import build_contenders
 from distopt.search.tuning.economy import Economy, plan_economy
+from distopt.training.plan import program_cache
 from tests.search.tuning.made_up import FINAL, TIME
 
 SMALL = "launcher=sim optimizer=agn model=logistic workers=2 steps=10"
@@ -42,6 +46,23 @@ def test_final_runs_evaluate_all_samples_and_trials_are_logged(tmp_path):
     assert "agn, trial 1, defaults: optimizer.window=10 " in (log := (tmp_path / "trials.log").read_text())
     tune(words)
     assert (tmp_path / "trials.log").read_text() == log
+
+
+def test_a_tuning_compiles_one_training_program_for_each_method(tmp_path, monkeypatch):
+    compiled, compile_program = [], jax.stages.Lowered.compile
+
+    def note_name(lowered, *given, **options):
+        compiled.append(lowered.as_text().split()[1])
+        return compile_program(lowered, *given, **options)
+
+    monkeypatch.setattr(jax.stages.Lowered, "compile", note_name)
+    monkeypatch.setattr(program_cache, "_programs", OrderedDict())
+    words = "launcher=sim model=booth dataset=none optimizer=averaging,diloco local=adam workers=2 steps=16"
+    tune([*words.split(), "trials=2", "seeds=1", "final_seeds=1", f"output={tmp_path}"])
+    log = (tmp_path / "trials.log").read_text()
+    assert "local.clip_norm=0.5" in log
+    assert "as averaging: optimizer.learning_rate=1 optimizer.momentum=0 " in log
+    assert compiled.count("@jit_take_chain") == 2
 
 
 def test_workloads_share_an_executor_unless_they_need_other_processes():

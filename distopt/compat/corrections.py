@@ -411,6 +411,7 @@ FUSION_EMITTERS = Correction("0.10", lambda settings: False, "shared programs co
 LAYER_KERNELS = Correction("0.11", lambda settings: False, "layers have slower kernels, and no commits are bundled")
 SHARED_NUMBERS = Correction("0.11", lambda settings: False, "a search compiles anew for 0, an integer or no clipping")
 SMALL_EVALUATIONS = Correction("0.11", lambda settings: False, "evaluate.share does not bound a small model")
+EVALUATION_PROGRAMS = Correction("0.11", lambda settings: False, "evaluations compile more programs")
 CONSTANT_COLUMNS = Correction("0.10", lambda settings: False, "a column that varies only by rounding is standardized")
 WRAPPED_CONFIGURATIONS = Correction("0.11", lambda settings: False, "num_labels of transformers keeps its default")
 CORRECTIONS = (

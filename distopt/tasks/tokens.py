@@ -83,7 +83,7 @@ def write(
     if outputs.shape[-1] != BYTES or length < FEWEST:
         return None
     text = _writer(forward, context, length)(params, state, key)
-    return np.asarray(text[context:]).tobytes().decode(errors="replace")
+    return np.asarray(text)[context:].tobytes().decode(errors="replace")
 
 
 @lru_cache(maxsize=8)

@@ -125,6 +125,7 @@ class Evaluator:
         away = self._away(params, members) if self._known else {}
         if self._averages:
             averaged = self._state(average, members, given)
+            *_, sums_of_average = self._computed(average, averaged)
         for split, data in self._splits.items():
             measured, single = self._correct_metrics(self._metrics(sums[split]), split, self._sums, params, state), {}
             if self._replicas:
@@ -136,7 +137,8 @@ class Evaluator:
             if self._each:
                 measured = {name: np.mean(values) for name, values in measured.items()}
             if self._averages:
-                beside = self._measured(average, averaged, split)
+                beside = self._metrics(sums_of_average[split])
+                beside = self._correct_metrics(beside, split, self._sums, average, averaged)
                 beside = self._with_best(beside) if self._ensemble else beside
                 single |= {f"{AVERAGE}{name}": np.mean(value) for name, value in beside.items()}
             rows.append(
@@ -192,11 +194,8 @@ class Evaluator:
         copies = len(next(iter(given.values()))) if self._ensemble or self._each else None
         return statistics.put(self._model_state, given, copies)
 
-    def _measured(
-        self, params: Params, state: ModelState, split: str, program: Callable[..., Any] | None = None
-    ) -> dict[str, Any]:
+    def _measured(self, params: Params, state: ModelState, split: str, program: Callable[..., Any]) -> dict[str, Any]:
         """Return the metrics over all examples; of each member of an ensemble as arrays, with a prefix."""
-        program = program or self._sums
         chunked = self._metrics(added_up(program(params, state, batch) for batch in self._splits[split]))
         return self._correct_metrics(chunked, split, program, params, state)
 

@@ -41,6 +41,15 @@ def packaged(name: str) -> Mapping[str, Any]:
     return {key: value for key, value in loaded.items() if key not in ("defaults", "hydra", "tune")}
 
 
+def read_defaults(group: str, name: str) -> dict[str, Any]:
+    """Return the defaults of a packaged choice, with those that it inherits, by their dotted keys."""
+    defaults: dict[str, Any] = {}
+    for parent in list_parents(f"{group}/{name}"):
+        defaults |= read_defaults(group, parent)
+    own = packaged(f"{group}/{name}")
+    return defaults | flat(own if group in own else {group: own})
+
+
 @cache
 def read_unsearched(optimizer: str) -> Mapping[str, str]:
     """Return why hyperparameters of a packaged optimizer have no search space, by their keys within its group."""
@@ -57,15 +66,6 @@ def list_parents(name: str) -> tuple[str, ...]:
 
     loaded = yaml.safe_load(resources.files("distopt.conf").joinpath(f"{name}.yaml").read_text(encoding="utf-8"))
     return tuple(entry for entry in loaded.get("defaults", ()) if isinstance(entry, str) and entry != "_self_")
-
-
-def read_defaults(group: str, name: str) -> dict[str, Any]:
-    """Return the defaults of a packaged choice, with those that it inherits, by their dotted keys."""
-    defaults: dict[str, Any] = {}
-    for parent in list_parents(f"{group}/{name}"):
-        defaults |= read_defaults(group, parent)
-    own = packaged(f"{group}/{name}")
-    return defaults | flat(own if group in own else {group: own})
 
 
 @cache

@@ -129,7 +129,7 @@ check-pins: $(READY)  ## whether constraints.txt resolves for every supported Py
 	$(BIN)/python -m scripts.check_pins
 
 fuzz: $(READY)  ## damaged files and strange settings for half an hour, and as long the laws on 1,000 drawn configurations
-	DISTOPT_FUZZ=many $(BIN)/python -m pytest tests/fuzz
+	DISTOPT_FUZZ=many $(BIN)/python -m pytest tests/fuzz tests/laws/test_answers.py
 	mkdir -p build && for batch in $(BATCHES); do \
 	  DISTOPT_TESTS_XLA_LEVEL=0 $(BIN)/python -m tests.laws.campaign build/laws-$$batch.jsonl $$batch || failed=1; done; exit $${failed:-0}
 

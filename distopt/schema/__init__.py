@@ -1,6 +1,8 @@
 """Every setting's one declaration, from which validation, fingerprints, comparison, migration and quoting derive."""
 
+from collections.abc import Mapping
 from functools import cache
+from typing import Any
 
 from distopt.schema import cluster, dataset, groups, run
 from distopt.schema.fields import TRAINING, Affects, Budget, Setting, Text
@@ -17,6 +19,7 @@ __all__ = [
     "affects",
     "checks",
     "enclosing",
+    "find_idle",
     "is_searchable",
     "texts",
 ]
@@ -44,6 +47,18 @@ def enclosing(key: str) -> tuple[Setting, ...]:
 def affects(key: str, what: Affects) -> bool:
     """Return whether a setting has an effect; an unknown one, as of a later release, is taken to affect training."""
     return what in next((each.affects for each in enclosing(key)), TRAINING)
+
+
+def find_idle(given: Mapping[str, Any]) -> dict[str, list[str]]:
+    """Return those of a run's settings, by dotted key, that lack what their declaration `needs`, and what that is."""
+    present = {f"{key}={value}" for key, value in given.items()}
+    present |= {key for key, value in given.items() if value and (key not in SETTINGS or value != SETTINGS[key].absent)}
+    idle = {}
+    for key in filter(SETTINGS.__contains__, given):
+        needs = [need for need in SETTINGS[key].needs if need.partition("=")[0] in given]
+        if needs and present.isdisjoint(needs):
+            idle[key] = needs
+    return idle
 
 
 def is_searchable(key: str) -> bool:

@@ -52,7 +52,9 @@ SETTINGS = {
     "cluster.proxy_for": Setting(RESULTS, or_null(_sane(number(1))), absent=None),
     "cluster.step.seconds": Setting(RESULTS, _POSITIVE, title="steps of {} s"),
     "cluster.step.accelerator": Setting(RESULTS, or_null(one_of(*ACCELERATORS, HERE)), absent=None),
-    "cluster.step.mfu": Setting(RESULTS, _sane(number(0, 1, above=True)), absent=0.4),
+    "cluster.step.mfu": Setting(
+        RESULTS, _sane(number(0, 1, above=True)), absent=0.4, needs=("cluster.step.accelerator",)
+    ),
     "cluster.step.law": Setting(RESULTS, one_of(*LAWS)),
     "cluster.step.cv": Setting(RESULTS, _NOT_NEGATIVE),
     "cluster.step.trace": Setting(RESULTS, or_null(WORD._replace(words="a path")), text=FILE),

@@ -19,9 +19,10 @@ from distopt.records import EVALUATED, split_prefix
 from distopt.runs.code import remove_folder
 from distopt.runs.identity import remove_hashes
 from distopt.runs.results import Run
-from distopt.schema import BUDGETS, GROUPS, SAMPLE_BUDGETS
+from distopt.schema import BUDGETS, GROUPS, SAMPLE_BUDGETS, find_idle
 from distopt.schema.choices import descriptions, list_parents, packaged, read_default_choices
 from distopt.schema.titles import PARTITION, TITLED, find_title, list_titled_keys, title_setting
+from distopt.settings import flat
 
 NameOptimizer = Callable[[str], str]
 Settings = Mapping[str, str]
@@ -34,8 +35,10 @@ ALWAYS = ("dataset.name", PARTITION, "model.name", "workers", CLUSTER, INNER, "b
 #: beginnings of the keys that a caption gives in other words, or that a run records without being told
 IMPLIED = ("clock", "optimizer.name", "launcher.name", "held_out", FACTORY, EXECUTION)
 #: beginnings of the keys that concern several workers only
-DISTRIBUTION = ("workers", WINDOW, PARTITION, "dataset.alpha", "budget")
-NETWORK = ("cluster.network.", "cluster.server.", "launcher.exchange")
+DISTRIBUTION = (
+    *("workers", WINDOW, PARTITION, "dataset.alpha", "budget"),
+    *("cluster.network.", "cluster.server.", "launcher.exchange"),
+)
 
 
 def describe_experiment(
@@ -119,17 +122,13 @@ def _list_idle(run: Run) -> tuple[str, ...]:
     """Return the beginnings of the keys whose values say nothing about a run."""
     own = settings(run)
     budgets = [key for key in SAMPLE_BUDGETS if key in own]
-    idle = budgets[1:]
+    idle = [*budgets[1:], *find_idle(flat(run.config))]
     if own.get("dataset.name") == "none":
-        idle += ["epochs", "batch_size"]
+        idle += ["epochs", "batch_size", "evaluate.samples"]
     if "clients.epochs" in own:
         idle.append(WINDOW)
-    if own.get(PARTITION) != "dirichlet":
-        idle.append("dataset.alpha")
     if is_alone(run):
         idle += DISTRIBUTION
-    if run.info["workers"] == 1:
-        idle += NETWORK
     return tuple(idle)
 
 

@@ -95,7 +95,7 @@ def test_each_worker_count_has_a_panel_with_all_methods_in_their_colours(tmp_pat
     names, labels = ["convergence_time", "temporal_efficiency"], {"time": "Seconds", "accuracy": "Top-1"}
     curves, matrix = distopt.plot(tmp_path, names=names, metric="accuracy", split="train", labels=labels).values()
     for figure in (curves, matrix):
-        assert [axes.get_title("left") for axes in figure.axes[:3]] == ["workers=4", "workers=8", "workers=16"]
+        assert [axes.get_title("left") for axes in figure.axes[:3]] == ["4 workers", "8 workers", "16 workers"]
     for axes in curves.axes:
         assert {line.get_label(): line.get_color() for line in axes.lines} == {
             f"{name} (train)": color(name) for name in folders.SPEED

@@ -138,7 +138,7 @@ def test_an_unrelated_run_stays_out_of_the_first_figure(tmp_path):
         write_run(tmp_path, name, workers=4)
     write_run(tmp_path, "diloco", batch_size=2)
     figure = next(iter(distopt.plot(tmp_path).values()))
-    assert {axes.get_title("left") or axes.get_title() for axes in figure.axes} - {""} == {"workers=2", "workers=4"}
+    assert {axes.get_title("left") or axes.get_title() for axes in figure.axes} - {""} == {"2 workers", "4 workers"}
 
 
 def test_the_table_of_the_screen_is_saved_with_its_caption_and_compiles(tmp_path):

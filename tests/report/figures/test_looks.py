@@ -49,7 +49,7 @@ def test_titles_are_capitalized_unless_they_are_the_users():
 def test_the_overview_has_each_contender_at_its_best_setting_and_a_thick_leader(swept):
     overview, every = distopt.plot(swept, names=["overview", "convergence_time"], split="validation").values()
     assert read_legend(overview) == ["ADAG", "Local SGD"]
-    assert [axes.get_title("left") for axes in overview.axes[:2]] == ["workers=2", "workers=3"]
+    assert [axes.get_title("left") for axes in overview.axes[:2]] == ["2 workers", "3 workers"]
     for axes, of_all, leader in zip(overview.axes, every.axes, ["averaging", "adag"], strict=False):
         curves = list_curves(axes)
         assert [name for name, line in curves.items() if line.get_linewidth() > 1] == [leader]
@@ -92,7 +92,7 @@ def test_of_many_contenders_the_overview_has_the_best(tmp_path):
     for rate in range(1, 15):
         write_run(tmp_path, "agn", arrival_s=15 - rate, rate=rate)
     figure = distopt.plot(tmp_path, names="overview")["overview"]
-    assert read_legend(figure) == [f"learning_rate={rate}" for rate in range(3, 15)]
+    assert read_legend(figure) == [f"Learning rate {rate}" for rate in range(3, 15)]
     assert "the 12 best of 14 contenders" in figure.get_supxlabel()
 
 

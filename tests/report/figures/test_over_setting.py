@@ -155,7 +155,7 @@ def test_null_is_a_value_beside_one_number_and_a_baseline_beside_several(tmp_pat
     write_run(tmp_path, {"name": "mine", "clip": 2}, 0.7)
     figure = plot_one(tmp_path, x="clip")
     assert read_lines(figure) == {"mine": {1: 0.5, 2: 0.7}}
-    assert [text.get_text() for text in figure.legends[0].get_texts()] == ["clip=null", "mine"]
+    assert [text.get_text() for text in figure.legends[0].get_texts()] == ["No clip", "mine"]
 
 
 def test_a_swept_budget_is_an_axis_of_both_kinds(tmp_path):

@@ -58,7 +58,7 @@ def test_terminal_and_report_show_them_with_the_audit(result, moved, capsys):
     compared = capsys.readouterr().out
     assert max(len(line) for line in (tuned + compared).splitlines() if str(moved) not in line) <= 120
     report = html.unescape((moved / "report.html").read_text(encoding="utf-8"))
-    expected = ["> 0.500", "workers=4: AGN leads. ADAG adds nothing to AGN. DiLoCo misses the target."]
+    expected = ["> 0.500", "4 workers: AGN leads. ADAG adds nothing to AGN. DiLoCo misses the target."]
     for text in (tuned, compared, report):
         assert [words for words in expected if words not in text] == []
     assert all(with_interval("time_to_target_s", row) in compared for row in result.table.to_dict("records"))
@@ -66,14 +66,14 @@ def test_terminal_and_report_show_them_with_the_audit(result, moved, capsys):
 
 
 def test_the_scaling_figure_draws_them(result):
-    times, speedups = (
+    times, speedups, curves = (
         {line.get_label(): line for line in axes.lines} for axes in figures([result], names="scaling")["scaling"].axes
     )
     two, four = result.table.query("optimizer == 'adag'")["time_to_target_s"]
     assert times["adag"].get_xydata().tolist() == [[2, two], [4, four]]
     assert speedups["adag"].get_ydata().tolist() == [1, two / four]
     assert times["diloco (missed)"].get_xydata().tolist() == [[2, 0.5], [4, 0.5]]
-    assert times["adag"].get_color() == color("adag")
+    assert times["adag"].get_color() == color("adag") == curves["adag (train)"].get_color()
 
 
 def test_the_report_works_in_a_browser_also_without_final_runs(moved):

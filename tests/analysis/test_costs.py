@@ -24,13 +24,14 @@ from distopt.report.comparison.compare import compare_runs
 from distopt.report.decimals import format_costs
 from distopt.report.labels import Names
 from distopt.report.page.answers import list_answers
-from distopt.runs import results
+from distopt.runs import commands, results
 from distopt.schema import SETTINGS, Affects, affects
 from distopt.schema.choices import descriptions
 from distopt.schema.costs import COSTS
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.settings import read_settings
 from distopt.training import building
+from distopt.training.evaluation import evaluation_budget
 from distopt.training.plan.evaluations import index_metrics
 from scripts.tools import folders
 from tests.marks import repetition
@@ -99,6 +100,23 @@ def test_bytes_rank_otherwise_than_time_and_the_screen_says_so(senders, capsys):
     assert [row["bytes_up_to_hold"] for row in best["rows"]] == [40_000, 8_000]
     assert "16.0 kB" in read_table(senders, capsys, "--cost", "bytes")
     assert "16.0 kB *" in read_table(senders, capsys, "--table", "best", "--columns", "bytes_to_hold")
+
+
+def test_the_latest_cost_ranks_a_sweep_unless_another_is_asked_for(senders):
+    runs = results.load_all([senders])[0]
+    for cost, leader in [("time", "Uncompressed"), ("bytes", "Top-k")]:
+        for run in runs:
+            with commands.recording(["run", "-m", f"cost={cost}"]):
+                commands.record(run.folder)
+        assert read_statements(senders)[0].startswith(leader)
+    assert read_statements(senders, cost="time")[0].startswith("Uncompressed")
+
+
+def test_a_gap_in_bytes_must_exceed_the_spacing_of_the_evaluations(tmp_path):
+    for seed in range(6):
+        write_sender(tmp_path, "agn", 1000, 8, seed=seed)
+        write_sender(tmp_path, "adag", 1030, 8, seed=seed)  # 3 % more, and evaluations are 6 % apart
+    assert "Open: ADAG may need as few bytes; more evaluations" in read_statements(tmp_path, cost="bytes")[0]
 
 
 def test_the_report_has_every_cost(senders):
@@ -256,6 +274,15 @@ def test_replicas_that_equal_their_average_get_no_caveat_although_the_faster_end
     assert "replicas" not in read_caveats(tmp_path)
 
 
+def test_a_run_that_stops_by_its_replicas_evaluates_them_every_time(monkeypatch):
+    monkeypatch.setattr(evaluation_budget, "NEGLIGIBLE", 0)
+    strides = []
+    for metric in ("accuracy", "mean_replica_accuracy"):
+        overrides = f"{DIGITS} optimizer=dpsgd stop.metric={metric} stop.target=0.9".split()
+        strides.append(evaluation_budget.choose_replica_stride(building.build(validate(compose(overrides)))))
+    assert strides[0] > strides[1] == 1
+
+
 def test_trials_keep_the_replicas_that_they_are_scored_by():
     goal = TIME._replace(metric=TIME.metric.add_prefix("mean_replica_"))
     assert "evaluate.replicas" not in goal.stop_early(1.0).merge(goal.whole_budget)
@@ -289,6 +316,8 @@ def test_groups_compete_only_with_the_same_data_and_target(tmp_path):
     (statement,) = read_statements(tmp_path, target=0.7)
     assert "batch size 64) leads" in statement
     assert "mnist" not in statement
+    write_run(tmp_path, "agn", arrival_s=1, batch_size=8, facts=folders.info(clock="wall"))
+    assert "batch size 8" not in "".join(read_statements(tmp_path, target=0.7))
 
 
 def test_no_packaged_experiment_or_declared_setting_is_shown_as_key_and_value():

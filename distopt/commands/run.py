@@ -241,6 +241,7 @@ def _show(run: "Run", arguments: list[str]) -> None:
     with optional("no summary"):
         summary = ends.summary(run, arguments, columns(None))
     say(summary, flush=True)
+    process.hand_back_memory()  # of training, to which matplotlib would add its own
     _draw(run)
     say(f"results: {run.folder}", flush=True)
 

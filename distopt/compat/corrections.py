@@ -392,6 +392,11 @@ RETURN_TRAFFIC = Correction(
     lambda settings: _has_simulated_outages(settings) or bool(settings.get("optimizer.warm_start")),
     "bytes_down lacks the center that a worker fetches when it returns or starts late",
 )
+IDLE_CLIENTS = Correction(
+    "0.11",
+    lambda settings: settings.get("optimizer.name") == "ca2fl" and settings.get("clients.share", 1) != 1,
+    "an empty place in a buffer counts as a commit of client 0",
+)
 DECLARED_CATEGORIES = Correction(
     "0.11", _may_declare_categories, "a column that its file declares categorical is read as numbers if it has codes"
 )
@@ -450,6 +455,7 @@ CORRECTIONS = (
     OWN_DIALECT,
     ABSENT_ATTACKERS,
     RETURN_TRAFFIC,
+    IDLE_CLIENTS,
     DECLARED_CATEGORIES,
 )
 

@@ -21,6 +21,7 @@ import jax
 import jax.numpy as jnp
 import optax
 
+from distopt.compat.corrections import IDLE_CLIENTS
 from distopt.rules import (
     NOBODY,
     Client,
@@ -96,7 +97,8 @@ def serve_clients(optimizer: DistributedOptimizer, assembly: Assembly) -> Distri
         optimizer = assembly.build(_inherit_per_client, optimizer)
     keeps_inner = clients.are_sampled and not recipe.resets_on_pull and optimizer.worker.steps.takes != "gradients"
     inner = assembly.select_inner(optimizer) if keeps_inner else None
-    return assembly.build(visited, optimizer, clients.total, clients.are_sampled, inner, recipe.adopts_window_once)
+    corrected = recipe.adopts_window_once, IDLE_CLIENTS.is_in(recipe.release)
+    return assembly.build(visited, optimizer, clients.total, clients.are_sampled, inner, *corrected)
 
 
 def _inherit_per_client(optimizer: DistributedOptimizer) -> DistributedOptimizer:
@@ -109,6 +111,7 @@ def visited(
     absent: bool,
     local: optax.GradientTransformation | None,
     is_corrected: bool = True,
+    tells_idle: bool = True,
 ) -> DistributedOptimizer:
     """Return the optimizer whose commits are those of clients; each has the column `client`.
 
@@ -118,6 +121,7 @@ def visited(
         absent: whether workers change their clients from round to round.
         local: the inner optimizer, if its state is kept for absent clients.
         is_corrected: whether the run has `PRESENT_CENTER`.
+        tells_idle: whether it has `IDLE_CLIENTS`.
     """
     worker = optimizer.worker
     server = optimizer.server
@@ -151,7 +155,8 @@ def visited(
 
     def update(commits: Commits, state: State, center: Params) -> Update:
         message, client, left = commits.message
-        told = commits._replace(worker=client.number, message=message, share=client.share)
+        rows = jnp.where(commits.worker == NOBODY, NOBODY, client.number)
+        told = commits._replace(worker=rows if tells_idle else client.number, message=message, share=client.share)
         inner = server.update(told, state.rule, center)
         norm = norms(message) if inner.norm is None else inner.norm
         metrics = {**inner.metrics, "client": client.number.astype(jnp.float32)}
@@ -169,7 +174,6 @@ def visited(
             _, adopted_local, adopted_rule = hand_over(replies, window, own, rule)
             own = adopted_local if kept.local_on_leaving else own
             rule = choose_leaves(kept.rule_on_leaving, adopted_rule, rule)
-        rows = jnp.where(commits.worker == NOBODY, NOBODY, client.number)
         table = _put(state.table.rows, rows, kept.of(params, own, rule))
         seat = jax.tree.map(lambda leaf: leaf[client.following], table)
         seat = seat._replace(rule=kept.into(rule, seat.rule))

@@ -243,7 +243,7 @@ def _values(tuning: TuningResult) -> pd.DataFrame:
 def _axis(goal: Goal) -> str:
     if goal.target is None:
         return name_axis(goal.reported, goal.metric.name)
-    label = f"{COSTS[goal.axis].noun} to {goal.measure} {goal.target:.15g}"
+    label = f"{COSTS[goal.axis].noun} to {goal.measure.replace('_', ' ')} {goal.target:.15g}"
     return name_axis(f"{label} (s)" if goal.axis == TIME else label, goal.axis)
 
 

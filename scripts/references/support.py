@@ -114,6 +114,9 @@ def render_page() -> Iterator[str]:
         "\n".join(["| with | refused | only simulated | reason |", "|---" * 4 + "|", *rows]),
     )
     yield "## Further limits"
-    yield "A value must also suit the run's size: `quorum.size`, for example, is at most `workers`."
+    yield (
+        "A value must suit the run's size and the settings that it builds on. For example, `quorum.size` is at most\n"
+        "`workers`, and `cluster.server.cv` needs a random `cluster.server.law`."
+    )
     limits = [f"| {', '.join(f'`{key}`' for key in each.keys)} | {each.needs} |" for each in LIMITS]
     yield "\n".join(["| setting | needs |", "|---|---|", *limits])

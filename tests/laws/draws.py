@@ -40,6 +40,7 @@ SUITED = {
     "batch_size": "2 | 6",
     "cluster.failures.mean_time_s": "0.1 cluster.failures.downtime_s=0.02",
     "cluster.network.workers.bytes_per_s": "[10000,40000]",
+    "cluster.proxy_for": "1e5",
     "cluster.step.mfu": "0.1 cluster.step.accelerator=t4",
     "cluster.step.accelerator": "a100",  # `here` would read a real clock
     "cluster.step.law": "deterministic | exponential | lognormal | pareto",
@@ -82,6 +83,12 @@ class Draw(NamedTuple):
     @property
     def is_real(self) -> bool:
         return self.base.startswith("launcher=ray")
+
+    def can_have(self, feature: str) -> bool:
+        """Return whether the launcher has a feature. All-reduce takes a process and a core for each worker."""
+        return not feature.startswith(
+            ("cluster", "launcher.exchange") if self.is_real else f"{support.ON_LOSS}=replace"
+        )
 
     def spell(self, *more: str) -> list[str]:
         return Overrides.parse(" ".join([WORKLOAD, self.base, *self.features, *more])).to_args()
@@ -175,7 +182,7 @@ def list_settings(drawn):
         key: value
         for key, value in flat(assemble(drawn)).items()
         if affects(key, Affects.FINGERPRINT) and key not in named and not key.startswith(skipped)
-        if not key.endswith(".name")
+        if not key.endswith(".name") and drawn.can_have(key)
     }
 
 
@@ -233,8 +240,7 @@ def draw_features(draw, drawn, may_compile):
     """Return a setting, a choice, a feature of the support table or a mishap."""
 
     def pick_allowed(options):
-        foreign = "cluster" if drawn.is_real else "launcher.on_worker_loss=replace"
-        return pick(draw, [it for it in options if (may_compile or not is_compiled(it)) and not it.startswith(foreign)])
+        return pick(draw, [it for it in options if (may_compile or not is_compiled(it)) and drawn.can_have(it)])
 
     kinds = ["setting", "choice", "supported"] * 3 + ["mishap", "mishap", "own"]
     match pick(draw, kinds if may_compile else ["setting"] * 4 + kinds[1:3] + ["mishap"] * 2):

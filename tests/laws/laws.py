@@ -20,9 +20,10 @@ from tests.launchers.ray.threads import command
 from tests.laws.draws import ENGINES, NUDGES, read_key, read_topic
 
 ROUNDING = 1e-4  # relative; a larger difference must be one that rounding errors grow to
+UNSUITED_VALUE = r"must (be|divide)|a window has|selects none|there are only|hardly any|needs (a random|cluster\.)"
 #: by reason, the starts of features that rightly change nothing in some runs
 IDLE = {
-    "they answer an event that need not occur": "on_bad_commit",
+    "they concern an event that need not occur": "on_bad_commit cluster.failures.mean_time_s cluster.stragglers.chance",
     "they are bounds that need not be reached": "epochs steps budget stop. evaluate.min_points evaluate.share"
     " local.clip_norm local.max_norm optimizer.bound optimizer.forget_after optimizer.limit optimizer.most"
     " optimizer.threshold optimizer.trials",
@@ -111,11 +112,11 @@ def is_listed(problem):
     """Return whether `docs/reference/support.md` lists a refusal."""
     reasons = [refusal.reason for refusals in REFUSED.values() for refusal in refusals.values()]
     reasons += [conflict.reason for conflict in CONFLICTS] + [reason for reason, _ in EXCLUDED.values()]
-    is_of_size = re.search(r"must (be|divide)|a window has|selects none of|there are only|hardly any window", problem)
+    is_of_value = re.search(UNSUITED_VALUE, problem)
     limits = [
         it for it in LIMITS if any(key in problem for key in it.keys) and any(key in problem for key in it.others)
     ]
-    return bool(limits or is_of_size or any(reason in problem for reason in reasons))
+    return bool(limits or is_of_value or any(reason in problem for reason in reasons))
 
 
 def check_totals(drawn, run):

@@ -60,7 +60,7 @@ def predict(
         dropped += len(update.dropped)
         failures += len(set(update.returned) - late)
         late.difference_update(update.returned)
-        time_s = update.time_s
+        time_s = time_s if update.suspended else update.time_s  # a failure may be noticed after the last commit
     span = max(time_s - cluster.start_s, np.finfo(float).tiny)
     served = not (cluster.collective or load.peering or load.regions)
     port_up, port_down, port_s = _load_ports(cluster, load.workers, up, down) if served else (0, 0, 0.0)

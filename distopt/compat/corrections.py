@@ -392,6 +392,11 @@ RETURN_TRAFFIC = Correction(
     lambda settings: _has_simulated_outages(settings) or bool(settings.get("optimizer.warm_start")),
     "bytes_down lacks the center that a worker fetches when it returns or starts late",
 )
+LAST_FAILURE = Correction(
+    "0.11",
+    lambda settings: _has_simulated_outages(settings) and settings.get("launcher.on_worker_loss") == "continue",
+    "the time of a run may include the wait until a failure is noticed after its last commit",
+)
 DECLARED_CATEGORIES = Correction(
     "0.11", _may_declare_categories, "a column that its file declares categorical is read as numbers if it has codes"
 )
@@ -448,6 +453,7 @@ CORRECTIONS = (
     OWN_DIALECT,
     ABSENT_ATTACKERS,
     RETURN_TRAFFIC,
+    LAST_FAILURE,
     DECLARED_CATEGORIES,
 )
 

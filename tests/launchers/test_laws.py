@@ -8,6 +8,7 @@ from tests.laws.laws import train
 
 EXACT, TIMED = "engines resume replay prediction", "resume replay prediction"
 FAILING = "cluster=heterogeneous cluster.failures.mean_time_s=0.1 cluster.failures.downtime_s=0.03"
+LAST_FAILURE = "cluster.failures.mean_time_s=0.15 cluster.failures.downtime_s=0.05 launcher.on_worker_loss=continue"
 CONTINUING = f"{FAILING} launcher.on_worker_loss=continue"
 
 
@@ -23,6 +24,8 @@ def inputs(tmp_path, monkeypatch):
         ("refusal", "adag launcher.exchange=allreduce"),
         ("refusal", "halos launcher.servers=2"),
         ("refusal", "adag local=schedule_free_sgd"),
+        ("prediction", f"backup optimizer.backups=2 workers=3 seed=3 steps=7 {LAST_FAILURE}"),
+        ("prediction", f"backup optimizer.backups=2 workers=3 seed=3 steps=7 {LAST_FAILURE} evaluate.every=3"),
         ("effect", "dcasgd optimizer.eps=2e-07"),
         ("effect", "sandblaster local=sgd"),
         ("effect", "agn dataset.alpha=0.2"),

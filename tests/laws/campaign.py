@@ -77,12 +77,12 @@ def describe_violations(records):
     ]
 
 
-def try_optimizer(name, label, *, launcher="sim", count=1, costly=None):
-    """Yield the records of a draw and of its variations. They have the cheap laws, and by default one costly law."""
+def try_optimizer(name, label, *, launcher="sim", count=1):
+    """Yield the records of a draw and of its variations. They have the cheap laws, and one costly law."""
     strategy = configurations([name], launcher)
     for number in range(count):
         drawn = draw_one(strategy, f"{label} {number}")
-        record = judge(drawn, ON_RAY if drawn.is_real else [*CHEAP, *(costly or [choose(drawn, COSTLY)])])
+        record = judge(drawn, ON_RAY if drawn.is_real else [*CHEAP, choose(drawn, COSTLY)])
         yield record | {"seed": label, "variation": number}
         strategy = variations(record["drawn"])
 

@@ -34,6 +34,7 @@ LEFT_OUT = {
 }
 OVERFLOW = "dataset.file=overflow.npz evaluate.samples=8 model.activation=gelu"
 OUTAGES = ("mean_time_s=0.15 cluster.failures.downtime_s=0.05", "trace=rounds.csv", "trace=seconds.csv")
+SPARSIFIERS = ("compression", "compression.commits", "compression.encoder")
 #: values that suit the workload, where a default does not tell them, with the settings that they need
 SUITED = {
     "attack.attackers": "2 | [1]",
@@ -44,6 +45,8 @@ SUITED = {
     "cluster.step.mfu": "0.1 cluster.step.accelerator=t4",
     "cluster.step.accelerator": "a100",  # `here` would read a real clock
     "cluster.step.law": "deterministic | exponential | lognormal | pareto",
+    **{f"{part}.share": "0.2 | 0.5" for part in SPARSIFIERS},  # 1 % of this model, and half of that, is one number
+    **{f"{part}.count": "3 | 9" for part in SPARSIFIERS},
     "diagnostics": "[progress]",
     "epochs": "1.3 | 5",
     "launcher.chaos": "{seed:1,request:0.05,reply:0.05,late:0.05,twice:0.05}",

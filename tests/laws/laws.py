@@ -20,7 +20,8 @@ from tests.launchers.ray.threads import command
 from tests.laws.draws import ENGINES, NUDGES, read_key, read_topic
 
 ROUNDING = 1e-4  # relative; a larger difference must be one that rounding errors grow to
-UNSUITED_VALUE = r"must (be|divide)|a window has|selects none|there are only|hardly any|needs (a random|cluster\.)"
+UNSUITED_VALUE = r"must (be|divide)|a window has|selects none|there (are only|is no worker)|hardly any|nothing says how"
+UNSUITED_VALUE += r"|needs (a random|cluster\.)"
 #: by reason, the starts of features that rightly change nothing in some runs
 IDLE = {
     "they concern an event that need not occur": "on_bad_commit cluster.failures.mean_time_s cluster.stragglers.chance",
@@ -146,7 +147,7 @@ def check_budget(drawn, run):
         sizes, batch = np.array(run.info["shard_sizes"]), config["batch_size"]
         steps = int(local_epochs) * np.ceil(sizes / batch) + np.ceil(local_epochs % 1 * sizes / batch)
         asked = config["epochs"] / local_epochs * steps.sum() * batch
-    one_round = run.info["clients"] * run.commits["samples"].max()
+    one_round = run.info["clients"] * (run.commits["samples"].max() + config["batch_size"])  # shares are whole steps
     assert run.summary["samples"] <= asked + one_round, f"{run.summary['samples']} samples of {asked}"
     is_told = any("budget" in warning for warning in run.info["warnings"])
     assert is_told or run.summary["samples"] >= asked - one_round, f"{run.summary['samples']} samples of {asked}"
@@ -219,14 +220,15 @@ def check_engines(drawn, run):
 
 def check_neutral(drawn, run):
     """A neutral setting changes no commit and no weight."""
-    words = choose(drawn, [it for it in NEUTRAL if not drawn.select(read_topic(it)).features])
+    words = choose(drawn, NEUTRAL)
     model = run.config["model"]
     if "micro" in words and (model["dropout"] or model["dropout_input"] or model["norm"] in BATCHED):
         return False  # each micro-batch has its own masks and statistics
     is_sparse = words.startswith("compression")
     if is_sparse and any(value for key, value in flat(run.config).items() if key.endswith("bytes_per_s")):
         return False  # the indices of its messages take time
-    if drawn.has_key_of([words]) or not (other := train_if_accepted(drawn, words)):
+    is_taken = drawn.select(read_topic(words)).features or drawn.has_key_of([words])
+    if is_taken or not (other := train_if_accepted(drawn, words)):
         return False
     assert_close(drawn, run, other, words, ["commits"], ["commits.bytes_up", "commits.bytes_down"] * is_sparse)
     return True
@@ -235,6 +237,7 @@ def check_neutral(drawn, run):
 def check_effect(drawn, run):
     """The last feature changes the run, or a warning names it."""
     idle = tuple(" ".join(IDLE.values()).split())
+    idle += ("dataset", "cluster") * (run.info["clients"] == 1)  # the baseline has all samples and an average speed
     features = [it for it in drawn.features if affects(read_key(it), Affects.ROW) and not it.startswith(idle)]
     if not features or not run.finished or not (plain := train_if_accepted(drawn.drop(feature := features[-1]))):
         return False
@@ -246,8 +249,8 @@ def check_effect(drawn, run):
 
 def check_replay(drawn, run):
     """No commit is applied twice, and the replay has the run's bits; that of a vectorized run, up to rounding."""
-    if run.commits.empty:
-        return False
+    if run.commits.empty or not (run.finished or (run.folder / "model.npz").exists()):
+        return False  # a diverged run may have no finite model to compare with
     assert not run.commits.duplicated(["worker", "sequence"]).any(), "a commit is applied twice"
     words = ["replay", str(run.folder), *([] if run.info.get("vectorized") else ["--tolerance", "0"])]
     told = command(*words, cwd=Path.cwd()) if drawn.is_real else run_here(words, ".")

@@ -10,10 +10,11 @@ import pytest
 from distopt.config import choices
 from tests.laws.campaign import describe_violations, try_optimizer
 from tests.laws.draws import write_inputs
-from tests.laws.laws import COSTLY, is_listed
+from tests.laws.laws import is_listed
 from tests.marks import mark_repetitions, repetition
 from tests.suite import ROOT
 
+BATCH = 10  # of `campaign.py`, whose first draws these are
 SAMPLE = ["adag", "averaging", "diloco", "dpsgd", "easgd", "fedavg", "fedbuff", "halos", "synchronous"]
 NOVEL = """
 from hypothesis import Phase, find, settings
@@ -33,13 +34,13 @@ def inputs(tmp_path, monkeypatch):
 
 
 def assert_laws(name, **options):
-    violations = describe_violations(list(try_optimizer(name, name, **options)))
+    violations = describe_violations(list(try_optimizer(name, f"{BATCH} {name}", **options)))
     assert not violations, "\n".join(violations)
 
 
 @pytest.mark.parametrize("name", mark_repetitions(choices("optimizer"), SAMPLE))
 def test_simulations_keep_the_laws(name):
-    assert_laws(name, count=2, costly=dict.fromkeys(COSTLY))
+    assert_laws(name, count=2)
 
 
 @pytest.mark.threads

@@ -6,6 +6,7 @@ from collections.abc import Generator, Iterable, Iterator
 from typing import NamedTuple
 
 from distopt.cluster import Update
+from distopt.compat.corrections import LAST_FAILURE
 from distopt.launchers.inprocess.engine import Engine, Rows
 from distopt.launchers.inprocess.events import PendingEvents, list_losses
 from distopt.launchers.inprocess.foreseen import Foreseen
@@ -137,7 +138,8 @@ class TrainingLoop:
         losses = list_losses(update, engine.version)
         rows = yield from engine.take(update, coming)
         self._events.add(update, losses + engine.events)
-        self._time_s = update.time_s
+        if not (update.suspended and LAST_FAILURE.is_in(self._experiment.spec.release)):
+            self._time_s = update.time_s
         self._taken += 1
         self._stall = update.stalled
         self._stop = Stop(Cause.STALL, update.stalled) if update.stalled else None

@@ -10,9 +10,11 @@ import numpy as np
 import distopt
 from distopt.errors import ConfigError
 from distopt.models.norms import BATCHED
+from distopt.rules.windows import Judged
 from distopt.runs import checkpoints
 from distopt.schema import Affects, affects
 from distopt.settings import flat
+from distopt.training.building import build
 from distopt.training.checks.support import CONFLICTS, EXCLUDED, REFUSED
 from scripts.references.support import LIMITS
 from tests.launchers.ray.replays import run_here
@@ -159,6 +161,8 @@ def check_prediction(drawn, run):
     stop = run.config["stop"]
     if not run.finished or any(stop[key] for key in ("loss", "accuracy", "target")) or run.summary.get("refused"):
         return False
+    if isinstance(build(run.config).budget.until, Judged):
+        return False  # only training shows when its windows end
     told = run_here(["predict", *drawn.spell(), "--format", "json"], ".")
     assert told.returncode == 0, told.stderr
     predicted = json.loads(told.stdout)

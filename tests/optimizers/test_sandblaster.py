@@ -1,6 +1,7 @@
 """Sandblaster L-BFGS: every portion counts once, whoever computes it, and the passes find the minimum."""
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any
 
 import jax
@@ -13,13 +14,16 @@ from distopt.optimizers.parts.line_search import Search
 from distopt.optimizers.parts.portions import Board, Task
 from distopt.optimizers.sandblaster import Commit, Coordinator, Sums, sandblaster
 from distopt.rules import Commits, Update
+from distopt.schema.choices import packaged
 from distopt.testing import train
 from distopt.training.checks.warnings import warnings_of
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker.batches import portion_indices
+from tests import small
 from tests.optimizers.tools import array, equal
-from tests.small import SGD, UNEVEN, blobs, experiment
+from tests.small import SGD, UNEVEN, blobs
 
+experiment = partial(small.experiment, local=packaged("local/adam"))  # another one would be warned of
 SETTINGS = {"portions": 4, "memory": 10, "sufficient_decrease": 1e-4, "curvature": 0.9, "trials": 20}
 EXACT = SETTINGS | {"portions": 1, "curvature": 1e-3}
 CURVATURES = [1.0, 3.0, 10.0, 30.0]

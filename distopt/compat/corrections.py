@@ -397,6 +397,11 @@ IDLE_CLIENTS = Correction(
     lambda settings: settings.get("optimizer.name") == "ca2fl" and settings.get("clients.share", 1) != 1,
     "an empty place in a buffer counts as a commit of client 0",
 )
+LAST_FAILURE = Correction(
+    "0.11",
+    lambda settings: _has_simulated_outages(settings) and settings.get("launcher.on_worker_loss") == "continue",
+    "the time of a run may include the wait until a failure is noticed after its last commit",
+)
 DECLARED_CATEGORIES = Correction(
     "0.11", _may_declare_categories, "a column that its file declares categorical is read as numbers if it has codes"
 )
@@ -456,6 +461,7 @@ CORRECTIONS = (
     ABSENT_ATTACKERS,
     RETURN_TRAFFIC,
     IDLE_CLIENTS,
+    LAST_FAILURE,
     DECLARED_CATEGORIES,
 )
 

@@ -110,6 +110,12 @@ def test_no_default_of_a_packaged_choice_is_named_as_a_change(tmp_path, group):
         ], choice
 
 
+def test_a_caption_leaves_a_setting_to_the_rows_if_only_some_have_it(tmp_path):
+    streaming = "optimizer=diloco fragments.count=2 fragments.pattern=strided"
+    assert "strided pattern" in describe(tmp_path, streaming)
+    assert "strided pattern" not in describe(tmp_path, streaming, "optimizer=diloco")
+
+
 def test_a_caption_names_nothing_that_had_no_effect(tmp_path):
     shared = "workers=8 dataset.partition=label steps=5"
     alone = describe(tmp_path, f"optimizer=sequential {shared}")

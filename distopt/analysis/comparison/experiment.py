@@ -97,8 +97,11 @@ def describe_evaluated(runs: Sequence[Run], metric: str) -> str:
 def _find_shared(runs: Sequence[Run]) -> dict[str, str]:
     """Return the settings with one value in all the runs on which they have an effect."""
     every = [(settings(run), _list_idle(run)) for run in runs]
+    unmet = [find_idle(flat(run.config)) for run in runs]
     shared = {}
     for key in dict.fromkeys(key for own, _ in every for key in own):
+        if all(key in keys for keys in unmet):
+            continue
         values = {own.get(key) for own, idle in every if not key.startswith(idle)}
         if len(values) == 1 and (value := values.pop()) is not None:
             shared[key] = value
@@ -122,7 +125,7 @@ def _list_idle(run: Run) -> tuple[str, ...]:
     """Return the beginnings of the keys whose values say nothing about a run."""
     own = settings(run)
     budgets = [key for key in SAMPLE_BUDGETS if key in own]
-    idle = [*budgets[1:], *find_idle(flat(run.config))]
+    idle = budgets[1:]
     if own.get("dataset.name") == "none":
         idle += ["epochs", "batch_size", "evaluate.samples"]
     if "clients.epochs" in own:

@@ -73,7 +73,7 @@ def test_the_scaling_figure_draws_them(result):
     assert times["adag"].get_xydata().tolist() == [[2, two], [4, four]]
     assert speedups["adag"].get_ydata().tolist() == [1, two / four]
     assert times["diloco (missed)"].get_xydata().tolist() == [[2, 0.5], [4, 0.5]]
-    assert times["adag"].get_color() == color("adag") == curves["adag (train)"].get_color()
+    assert times["adag"].get_color() == color("adag") == curves["adag (validation)"].get_color()
 
 
 def test_the_report_works_in_a_browser_also_without_final_runs(moved):

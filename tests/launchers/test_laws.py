@@ -27,6 +27,11 @@ def inputs(tmp_path, monkeypatch):
         ("prediction", f"backup optimizer.backups=2 workers=3 seed=3 steps=7 {LAST_FAILURE} evaluate.every=3"),
         ("resume engines", f"ensemble workers=3 seed=5 clients.epochs=1 {OVERFLOW}"),
         ("effect", "choco optimizer.encoder.error_feedback=false"),
+        (
+            "engines",
+            "post_local optimizer.warmup=1 cluster.failures.trace=seconds.csv launcher.on_worker_loss=continue",
+        ),
+        ("refusal", "agn micro_batch_size=1 model.norm=batch"),
         ("effect", "dcasgd optimizer.eps=2e-07"),
         ("effect", "sandblaster local=sgd"),
         ("effect", "agn dataset.alpha=0.2"),

@@ -12,6 +12,7 @@ from distopt.errors import ConfigError
 from distopt.models.norms import BATCHED
 from distopt.rules.windows import Judged
 from distopt.runs import checkpoints
+from distopt.runs.early_finishers import USED
 from distopt.schema import Affects, affects
 from distopt.settings import flat
 from distopt.training.building import build
@@ -23,7 +24,7 @@ from tests.laws.draws import ENGINES, NUDGES, read_key, read_topic
 
 ROUNDING = 1e-4  # relative; a larger difference must be one that rounding errors grow to
 UNSUITED_VALUE = r"must (be|divide)|a window has|selects none|there (are only|is no worker)|hardly any|nothing says how"
-UNSUITED_VALUE += r"|needs (a random|cluster\.)"
+UNSUITED_VALUE += r"|a batch of one|needs (a random|cluster\.)"
 #: by reason, the starts of features that rightly change nothing in some runs
 IDLE = {
     "they concern an event that need not occur": "on_bad_commit cluster.failures.mean_time_s cluster.stragglers.chance",
@@ -139,7 +140,7 @@ def check_totals(drawn, run):
 
 
 def check_budget(drawn, run):
-    """No limit is exceeded. A run that is done has used its budget to within a round, or says that it has not."""
+    """No limit is exceeded by over a round. A run that is done has used its budget, or says that it has not."""
     config, stop = run.config, run.config["stop"]
     assert run.summary.get("updates", 0) <= (stop["updates"] or np.inf)
     if run.status != "done":
@@ -149,10 +150,12 @@ def check_budget(drawn, run):
         sizes, batch = np.array(run.info["shard_sizes"]), config["batch_size"]
         steps = int(local_epochs) * np.ceil(sizes / batch) + np.ceil(local_epochs % 1 * sizes / batch)
         asked = config["epochs"] / local_epochs * steps.sum() * batch
-    one_round = run.info["clients"] * (run.commits["samples"].max() + config["batch_size"])  # shares are whole steps
-    assert run.summary["samples"] <= asked + one_round, f"{run.summary['samples']} samples of {asked}"
-    is_told = any("budget" in warning for warning in run.info["warnings"])
-    assert is_told or run.summary["samples"] >= asked - one_round, f"{run.summary['samples']} samples of {asked}"
+    one_step = run.info["clients"] * config["batch_size"]  # each worker's share is rounded to whole steps
+    one_round = run.info["clients"] * run.commits["samples"].max()
+    least = USED * asked - (one_round if local_epochs else one_step)  # sampled clients have unequal epochs
+    is_told = any("has used only" in warning for warning in run.info["warnings"])
+    used = run.summary["samples"]
+    assert (0 if is_told else least) <= used <= asked + one_round + one_step, f"{used} samples of {asked}"
     return True
 
 

@@ -15,7 +15,8 @@ from tests.marks import mark_repetitions, repetition
 from tests.suite import ROOT
 
 BATCH = 10  # of `campaign.py`, whose first draws these are
-SAMPLE = ["adag", "averaging", "diloco", "dpsgd", "easgd", "fedavg", "fedbuff", "halos", "synchronous"]
+SAMPLE = ["adag", "async_diloco", "diloco", "downpour", "dpsgd", "fedadam", "fedbuff", "fedprox", "fedyogi"]
+SAMPLE += ["hierarchical", "scaffold"]  # together they have servers, regions and gossip, and every law
 NOVEL = """
 from hypothesis import Phase, find, settings
 from tests.laws.draws import configurations, list_settings, write_inputs
@@ -44,13 +45,13 @@ def test_simulations_keep_the_laws(name):
 
 
 @pytest.mark.threads
-@pytest.mark.parametrize("name", mark_repetitions(choices("optimizer"), ["agn", "hierarchical", "sgp", "slowmo"]))
+@pytest.mark.parametrize("name", ["eamsgd", "noloco", "synchronous", *map(repetition, ["dana", "gem", "sandblaster"])])
 def test_real_runs_in_threads_keep_the_laws(name):
     assert_laws(name, launcher="ray")
 
 
 @pytest.mark.ray
-@pytest.mark.parametrize("name", ["fedopt", repetition("dynsgd"), repetition("choco")])
+@pytest.mark.parametrize("name", ["agn", repetition("noloco")])
 def test_real_runs_keep_the_laws(name):
     assert_laws(name, launcher="ray")
 

@@ -280,7 +280,8 @@ def _odd_norms(spec: RunSpec, task: Task, layout: Layout) -> list[str]:
     """Return a problem for each norm that the batches or the model do not suit."""
     problems, settings = [], spec.inputs.model
     if (norm := settings.get("norm")) in BATCHED and spec.inputs.pass_size == 1:
-        told = "a batch of one sample has no variance; take batch_size > 1 or model.norm=group"
+        key = "micro_batch_size" if spec.inputs.micro_batch_size else "batch_size"
+        told = f"a batch of one sample has no variance; take {key} > 1 or model.norm=group"
         problems.append(f"model.norm={norm}: {told}")
     if (radius := spec.recipe.local.get("max_norm")) is not None:
         params, _ = task.initial

@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 
 import numpy as np
+import pandas as pd
 
 import distopt
 from distopt.errors import ConfigError
@@ -231,6 +232,9 @@ def check_neutral(drawn, run):
     model = run.config["model"]
     if "micro" in words and (model["dropout"] or model["dropout_input"] or model["norm"] in BATCHED):
         return False  # each micro-batch has its own masks and statistics
+    sizes = run.info["shard_sizes"], run.commits.get("update", pd.Series()).value_counts()
+    if "fold" in words and any(len(set(each)) > 1 for each in sizes):
+        return False  # a robust fold gives commits equal weights, and ends with the last full round
     is_sparse = words.startswith("compression")
     if is_sparse and any(value for key, value in flat(run.config).items() if key.endswith("bytes_per_s")):
         return False  # the indices of its messages take time

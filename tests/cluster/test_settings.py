@@ -158,7 +158,8 @@ def test_a_trace_needs_a_file(settings):
     [
         ("cluster.stragglers.workers=[0] cluster.stragglers.factor=1", "", "factor=1 makes nobody slower"),
         ("cluster.stragglers.chance=0.5 cluster.stragglers.factor=1", "", "factor=1 makes nobody slower"),
-        ("cluster.stragglers.per=step cluster.stragglers.factor=4", "", "per=step has no effect"),
+        ("cluster.stragglers.per=step", "", "per=step has no effect"),
+        ("cluster.stragglers.factor=4", "", "factor=4 has no effect"),
         ("cluster.step.cv=0", "cluster.step.law=deterministic", "law=gamma constant"),
         ("cluster.server.law=pareto", "", "law=pareto constant"),
     ],

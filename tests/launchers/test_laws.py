@@ -51,6 +51,9 @@ def inputs(tmp_path, monkeypatch):
         (TIMED, f"fedbuff local=sgd workers=8 clients.share=0.5 clients.epochs=1 {CONTINUING}"),
         (TIMED, f"downpour optimizer.fetch=2 optimizer.warm_start=2 {FAILING} cluster.server.pull=queued"),
         (TIMED, f"hierarchical optimizer.period=2 {FAILING}"),
+        ("resume replay", "aeasgd optimizer.equilibrium=relative"),  # only training shows when windows end
+        ("resume replay", "synchronous launcher.width=4 schedule=cosine epochs=null stop.updates=30"),
+        ("resume engines", "sgp evaluate.average=polynomial launcher.width=4"),
     ],
 )
 def test_the_laws_apply_and_hold(laws, words):

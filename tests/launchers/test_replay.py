@@ -158,17 +158,6 @@ def test_a_run_without_commits_is_refused_with_its_status(tmp_path: Path, capsys
     assert f"{run.folder}: has no commits to repeat; the run is diverged" in capsys.readouterr().err
 
 
-def test_windows_that_were_computed_together_and_schedules_are_repeated(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    """In virtual time a schedule has the length that the number of updates gives it."""
-    schedule = ["optimizer=synchronous", "schedule=cosine", "epochs=null", "stop.updates=30", "evaluate.points=1"]
-    run = distopt.run(["launcher=sim", "workers=8", "batch_size=8", *schedule, f"output={tmp_path}"])
-    assert run.info["vectorized"]
-    assert main(["replay", str(run.folder)]) == 0
-    assert capsys.readouterr().out.startswith("alike: 240 commits replayed")
-
-
 def test_a_difference_is_inconclusive_only_if_the_run_was_vectorized_with_others(tmp_path, capsys):
     folder = distopt.run(f"launcher=sim model=booth dataset=none steps=20 evaluate.points=1 output={tmp_path}").folder
     np.savez(folder / "model.npz", x=np.ones(2, np.float32))

@@ -8,7 +8,6 @@ import tempfile
 import traceback
 from collections import Counter
 from contextlib import chdir, nullcontext, redirect_stderr
-from operator import itemgetter
 from pathlib import Path
 
 from hypothesis import Phase, given, seed, settings
@@ -50,9 +49,8 @@ def judge(drawn, names):
         try:
             record["laws"][name] = LAWS[name](drawn, run)
         except Exception as error:
-            record["laws"][name] = (
-                str(error) if type(error) is AssertionError and error.args else traceback.format_exc()
-            )
+            is_told = isinstance(error, AssertionError) and error.args
+            record["laws"][name] = str(error) if is_told else traceback.format_exc()
     shutil.rmtree("results")
     return record | {"status": run.status}
 
@@ -120,10 +118,10 @@ def main():
             run_batch(batch, arguments.log)
     records = read_log(arguments.log)
     checks = Counter(law for record in records for law, verdict in record["laws"].items() if verdict)
-    refused, violations = (
-        sum(len(count(record)) for record in records) for count in (itemgetter("refusals"), list_violations)
-    )
-    print(f"{len(records)} accepted, {refused} refused, {violations} violations; checks: {dict(checks)}")
+    refused = sum(len(record["refusals"]) for record in records)
+    violations = sum(len(list_violations(record)) for record in records)
+    accepted = sum("status" in record for record in records)
+    print(f"{accepted} accepted, {refused} refused, {violations} violations; checks: {dict(checks)}")
     return violations
 
 

@@ -114,13 +114,3 @@ def test_each_member_of_an_ensemble_is_averaged(tmp_path: Path) -> None:
     np.testing.assert_allclose(run.evals["average_loss"], run.evals["loss"], rtol=1e-5)
     with pytest.raises(ResultsError, match="exported together"):
         run.export(average=True, member=0)
-
-
-@pytest.mark.parametrize("width", [1, 4])
-def test_gossip_resumes_with_its_averages(tmp_path: Path, width: int) -> None:
-    method = f"optimizer=sgp evaluate.average=polynomial launcher.width={width}"
-    _, whole, _ = train_on_bowl(tmp_path / "whole", method)
-    train_on_bowl(tmp_path, method, "name=short checkpoint.every=1 steps=6")
-    longer = distopt.run(f"resume={tmp_path / 'short'} steps=12")
-    with np.load(longer.folder / "model.npz") as arrays:
-        assert arrays["average/x"].tolist() == whole.tolist()

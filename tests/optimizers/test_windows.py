@@ -21,7 +21,6 @@ SMALL = ["workers=3", "epochs=2", "model=logistic", "local=sgd", "optimizer.wind
 UNEQUAL = "cluster.stragglers.workers=[1]", "cluster.stragglers.factor=2.5"
 NOISY = ["cluster.step.law=exponential"]
 EQUILIBRIUM = ["optimizer.equilibrium=relative", "optimizer.rho=1", "optimizer.tolerance=0.2"]
-REPEATED = ["worker", "staleness", "update", "steps", "loss", "commit_norm", "distance", "sequence"]
 
 
 def simulate(folder: Path, optimizer: str, *overrides: str) -> Run:
@@ -31,11 +30,6 @@ def simulate(folder: Path, optimizer: str, *overrides: str) -> Run:
 def center(run: Run) -> dict[str, bytes]:
     with np.load(run.folder / "model.npz") as model:
         return {name: model[name].tobytes() for name in model.files}
-
-
-def replay(folder: Path, run: Run, *overrides: str) -> Run:
-    settings = ["launcher=replay", f"launcher.trace={run.folder}", *SMALL, f"optimizer={run.optimizer}"]
-    return distopt.run([*settings, f"output={folder}", *overrides])
 
 
 def test_lengths_end_with_the_budget() -> None:
@@ -134,20 +128,3 @@ def test_one_worker_alone_warms_the_center_up(tmp_path: Path) -> None:
     assert sorted(pulled) == [0, 3, 3]
     assert first["exchange_s"].drop(0).min() > 0
     assert commits["steps"].sum() == run.info["local_steps"]
-
-
-@pytest.mark.parametrize(
-    ("optimizer", "settings"),
-    [
-        ("zealous", ["cluster.server.seconds=0.05"]),
-        ("aeasgd", [*EQUILIBRIUM]),
-        ("downpour", ["optimizer.warm_start=3"]),
-    ],
-)
-def test_windows_that_only_training_shows_are_repeated_to_the_bit(
-    tmp_path: Path, optimizer: str, settings: list[str]
-) -> None:
-    run = simulate(tmp_path, optimizer, *NOISY, *settings)
-    again = replay(tmp_path, run, *[setting for setting in settings if setting.startswith("optimizer")])
-    assert center(again) == center(run)
-    assert_same(again.commits, run.commits, REPEATED)

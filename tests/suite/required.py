@@ -21,7 +21,7 @@ BY_LAUNCHER = {
     "ray": "tests/launchers/ray/test_ray.py::test_every_commit_is_applied_once_and_the_budget_is_used_up[adag]",
     "sim": "tests/launchers/test_checkpoints.py::test_every_checkpoint_leads_to_the_same_end[Single-overrides0]",
     "vectorized": (
-        "tests/launchers/test_checkpoints.py::test_every_checkpoint_leads_to_the_same_end[Batched-overrides8]"
+        "tests/launchers/test_checkpoints.py::test_every_checkpoint_leads_to_the_same_end[Batched-overrides3]"
     ),
     "replay": "tests/launchers/test_replay.py::test_the_replay_of_a_run_has_the_same_bits[adag]",
 }

@@ -27,6 +27,11 @@ def inputs(tmp_path, monkeypatch):
         ("prediction", f"backup optimizer.backups=2 workers=3 seed=3 steps=7 {LAST_FAILURE} evaluate.every=3"),
         ("resume engines", f"ensemble workers=3 seed=5 clients.epochs=1 {OVERFLOW}"),
         ("effect", "choco optimizer.encoder.error_feedback=false"),
+        (
+            "engines",
+            "post_local optimizer.warmup=1 cluster.failures.trace=seconds.csv launcher.on_worker_loss=continue",
+        ),
+        ("refusal", "agn micro_batch_size=1 model.norm=batch"),
         ("effect", "dcasgd optimizer.eps=2e-07"),
         ("effect", "sandblaster local=sgd"),
         ("effect", "agn dataset.alpha=0.2"),
@@ -46,6 +51,9 @@ def inputs(tmp_path, monkeypatch):
         (TIMED, f"fedbuff local=sgd workers=8 clients.share=0.5 clients.epochs=1 {CONTINUING}"),
         (TIMED, f"downpour optimizer.fetch=2 optimizer.warm_start=2 {FAILING} cluster.server.pull=queued"),
         (TIMED, f"hierarchical optimizer.period=2 {FAILING}"),
+        ("resume replay", "aeasgd optimizer.equilibrium=relative"),  # only training shows when windows end
+        ("resume replay", "synchronous launcher.width=4 schedule=cosine epochs=null stop.updates=30"),
+        ("resume engines", "sgp evaluate.average=polynomial launcher.width=4"),
     ],
 )
 def test_the_laws_apply_and_hold(laws, words):

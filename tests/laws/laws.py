@@ -6,12 +6,14 @@ import re
 from pathlib import Path
 
 import numpy as np
+import pandas as pd
 
 import distopt
 from distopt.errors import ConfigError
 from distopt.models.norms import BATCHED
 from distopt.rules.windows import Judged
 from distopt.runs import checkpoints
+from distopt.runs.early_finishers import USED
 from distopt.schema import Affects, affects
 from distopt.settings import flat
 from distopt.training.building import build
@@ -23,7 +25,7 @@ from tests.laws.draws import ENGINES, NUDGES, read_key, read_topic
 
 ROUNDING = 1e-4  # relative; a larger difference must be one that rounding errors grow to
 UNSUITED_VALUE = r"must (be|divide)|a window has|selects none|there (are only|is no worker)|hardly any|nothing says how"
-UNSUITED_VALUE += r"|needs (a random|cluster\.)"
+UNSUITED_VALUE += r"|a batch of one|needs (a random|cluster\.)"
 #: by reason, the starts of features that rightly change nothing in some runs
 IDLE = {
     "they concern an event that need not occur": "on_bad_commit cluster.failures.mean_time_s cluster.stragglers.chance",
@@ -139,7 +141,7 @@ def check_totals(drawn, run):
 
 
 def check_budget(drawn, run):
-    """No limit is exceeded. A run that is done has used its budget to within a round, or says that it has not."""
+    """No limit is exceeded by over a round. A run that is done has used its budget, or says that it has not."""
     config, stop = run.config, run.config["stop"]
     assert run.summary.get("updates", 0) <= (stop["updates"] or np.inf)
     if run.status != "done":
@@ -149,10 +151,12 @@ def check_budget(drawn, run):
         sizes, batch = np.array(run.info["shard_sizes"]), config["batch_size"]
         steps = int(local_epochs) * np.ceil(sizes / batch) + np.ceil(local_epochs % 1 * sizes / batch)
         asked = config["epochs"] / local_epochs * steps.sum() * batch
-    one_round = run.info["clients"] * (run.commits["samples"].max() + config["batch_size"])  # shares are whole steps
-    assert run.summary["samples"] <= asked + one_round, f"{run.summary['samples']} samples of {asked}"
-    is_told = any("budget" in warning for warning in run.info["warnings"])
-    assert is_told or run.summary["samples"] >= asked - one_round, f"{run.summary['samples']} samples of {asked}"
+    one_step = run.info["clients"] * config["batch_size"]  # each worker's share is rounded to whole steps
+    one_round = run.info["clients"] * run.commits["samples"].max()
+    least = USED * asked - (one_round if local_epochs else one_step)  # sampled clients have unequal epochs
+    is_told = any("has used only" in warning for warning in run.info["warnings"])
+    used = run.summary["samples"]
+    assert (0 if is_told else least) <= used <= asked + one_round + one_step, f"{used} samples of {asked}"
     return True
 
 
@@ -228,6 +232,9 @@ def check_neutral(drawn, run):
     model = run.config["model"]
     if "micro" in words and (model["dropout"] or model["dropout_input"] or model["norm"] in BATCHED):
         return False  # each micro-batch has its own masks and statistics
+    sizes = run.info["shard_sizes"], run.commits.get("update", pd.Series()).value_counts()
+    if "fold" in words and any(len(set(each)) > 1 for each in sizes):
+        return False  # a robust fold gives commits equal weights, and ends with the last full round
     is_sparse = words.startswith("compression")
     if is_sparse and any(value for key, value in flat(run.config).items() if key.endswith("bytes_per_s")):
         return False  # the indices of its messages take time

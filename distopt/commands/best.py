@@ -54,7 +54,8 @@ def render_best(
     from distopt.report.labels import choose_names
     from distopt.report.table import BOLD, WIDTH, records, render
 
-    ranking, quantity = comparison.rank(is_timed), COSTS[comparison.axis].column if is_timed else FINAL
+    ranking = comparison.rank(is_timed)
+    quantity = COSTS[comparison.axis].column if is_timed else FINAL
     names = choose_names(comparison.groups, labels, list_headings(ranking))
     caption = write_caption(ranking, names, {"table": BOLD, "csv": "True", "json": "true"}.get(format, "Bold"))
     if format == "csv":

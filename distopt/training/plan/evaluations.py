@@ -52,7 +52,11 @@ def index_metrics(spec: RunSpec, task: Task, optimizer: DistributedOptimizer) ->
     if per_client.wanted(spec, optimizer):
         prefixes += [CLIENT_MEAN, WORST_TENTH]
     prefixed = [metric.add_prefix(prefix) for prefix in prefixes for metric in task.metrics]
-    of_parameters = [CENTER_NORM, *[PENALTY] * bool(task.penalty), *[DISAGREEMENT] * bool(optimizer.peers)]
+    of_parameters = [CENTER_NORM]
+    if task.penalty:
+        of_parameters.append(PENALTY)
+    if optimizer.peers:
+        of_parameters.append(DISAGREEMENT)
     return {metric.name: metric for metric in (*task.evaluated, *prefixed, *of_parameters)}
 
 

@@ -119,7 +119,8 @@ def _check_trace(cluster: Cluster, load: Workload) -> list[str]:
     if cluster.trace is None:
         return []
     unknown = [k for k in cluster.trace if not 0 <= k < load.workers]
-    problems = [f"cluster.step.trace names the workers {unknown} of {load.workers}"] if unknown else []
+    surplus = f"cluster.step.trace names the workers {unknown} of {load.workers}; remove their rows"
+    problems = [surplus] if unknown else []
     missing = [str(k) for k, steps in enumerate(load.steps.tolist()) if steps and k not in cluster.trace]
     if missing:
         problems.append(

@@ -10,6 +10,7 @@ from distopt.datasets.tabular.numeric import Numbers, NumericTable, read_table
 
 KEY = "cluster.failures.trace"
 SECONDS, ROUNDS = ("worker", "start_s", "end_s"), ("worker", "start_round", "end_round")
+ONE_WORKER = f"this run has only worker 0, so remove the others' rows, or set {KEY}=null"
 
 
 class Absences:
@@ -54,8 +55,8 @@ class Absences:
             return []
         workers = self._table.read_workers()
         row = int((workers >= count).argmax())
-        problem = f"there is no worker {workers[row]}; number them from 0 to {count - 1}, or raise workers"
-        return [self._table.describe_row(row, problem)]
+        remedy = f"number them from 0 to {count - 1}, or raise workers" if count > 1 else ONE_WORKER
+        return [self._table.describe_row(row, f"there is no worker {workers[row]}; {remedy}")]
 
     def find_span(self) -> tuple[float, float] | None:
         """Return the first and the last moment after 0 at which a worker leaves or returns; None if there is none."""

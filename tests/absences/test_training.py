@@ -132,6 +132,7 @@ def test_a_longer_run_replays_and_cannot_change_what_happens_to_failed_workers(t
     ("overrides", "rows", "message"),
     [
         ("optimizer=diloco", "4,0,1", "line 2: there is no worker 4"),
+        ("optimizer=sequential", "1,0,1", "only worker 0, so remove the others' rows, or set cluster.failures.trace="),
         ("optimizer=dpsgd", "0,0,1", "needs every worker in every round; give the absences in seconds"),
         ("optimizer=scaffold clients.share=0.75", "0,0,2 1,1,3", "fewer than 3 clients.*lower clients.share"),
         (f"optimizer=scaffold clients.share=0.5 {CONTINUE}", "0,0,2", "set launcher.on_worker_loss=null"),

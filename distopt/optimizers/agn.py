@@ -45,10 +45,10 @@ def agn(*, local: optax.GradientTransformation | None = None, commit: str = "del
 def warnings(workers: int, window: int) -> list[str]:
     """Return a warning if the window is too short to be stable for every a = ηh ≤ 1; shared with ADAG."""
     least = 1 / (2 * math.sin(math.pi / (2 * (2 * workers - 1))))
-    if window >= least:
+    if window >= round(least, 9):  # two workers need exactly 1
         return []
     return [
-        f"optimizer.window={window} is below {least:.1f} = 1 / (2 sin(pi / (2 (2n - 1)))), from which on mean local "
+        f"optimizer.window={window} is below {least:.2f} = 1 / (2 sin(pi / (2 (2n - 1)))), from which on mean local "
         f"updates of n={workers} workers in round robin are stable for learning rates up to 1/h (quadratic of "
         "curvature h, plain SGD)"
     ]

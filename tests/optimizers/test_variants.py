@@ -164,6 +164,10 @@ def test_settings_within_the_bounds_do_not_warn(optimizer: DistributedOptimizer)
     assert optimizer.warnings(16, 10) == []
 
 
+def test_a_window_on_its_bound_does_not_warn() -> None:
+    assert agn().warnings(2, 1) == []  # 2 sin(π / 6) = 1
+
+
 def test_a_run_says_which_bounds_it_exceeds() -> None:
     assert any("25.1" in warning for warning in warnings_of(experiment("agn", workers=40, window=10)))
 

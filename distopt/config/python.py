@@ -72,6 +72,10 @@ def command(
         if isinstance(value, list) and (key in GROUPS or (several and not _takes_list(key, value, chosen, folder))):
             if not value:
                 raise ConfigError(f"{key}=[]: holds no value; give at least one")
+            if key == "dataset" and isinstance(value[0], list | Mapping | float | int):
+                raise ConfigError(
+                    "dataset: a list is a sweep, and this one holds samples; give a function that returns them"
+                )
             if value[2:] == ["log"] and not isinstance(value[0], str):
                 return f"{key}=tag(log,interval({value[0]},{value[1]}))"
             texts = (each if isinstance(each, str) else spell_value(key, each, objects) for each in value)

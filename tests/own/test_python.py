@@ -84,6 +84,7 @@ def test_a_folder_of_configuration_files_is_an_argument_or_a_word():
         (lambda: distopt.run("--config-dir"), "expected one argument"),
         (lambda: distopt.run("optimizer=__main__:absent"), "define it in this notebook"),
         (lambda: distopt.sweep(optimizer=[]), "holds no value"),
+        (lambda: distopt.run(dataset=[([0.5], 1)] * 9), "^dataset: .* give a function that returns them$"),
         (lambda: distopt.sweep(BOOTH, workers=[0, -1]), "workers=0 must be"),
     ],
 )

@@ -15,7 +15,7 @@ from distopt.config.grammar import parse
 from distopt.config.python import spell_value
 from distopt.config.recorded import PLACE
 from distopt.runs import environment
-from distopt.schema import GROUPS
+from distopt.schema import GROUPS, SETTINGS
 from distopt.schema.choices import descriptions, read_default_choices, read_presets
 from distopt.settings import changed, flat
 
@@ -87,7 +87,10 @@ def _list_changes(
     for name, value in wanted.items():
         key = f"{prefix}{name}"
         if name not in defaults:
-            yield _spell_setting(key if key.startswith(own_places) else f"+{key}", value)
+            if key.startswith(own_places):
+                yield _spell_setting(key, value)
+            elif key not in SETTINGS or value != SETTINGS[key].absent:
+                yield _spell_setting(f"+{key}", value)
         elif isinstance(value, Mapping) and isinstance(defaults[name], Mapping):
             yield from _list_changes(value, defaults[name], own_places, f"{key}.")
         elif value != defaults[name]:

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 from omegaconf import OmegaConf
 
+from distopt.compat.settings import complete_request
 from distopt.config import compose, validate
 from distopt.config.spelling import UNREPEATED, spell_configuration
 from distopt.runs.results import load
@@ -78,6 +79,12 @@ def test_presets_nested_choices_and_own_files_compose_again(overrides):
 def test_only_what_differs_is_spelled_and_the_method_comes_first():
     config = validate(compose("workers=8 launcher=sim local.learning_rate=0.5 optimizer=fedavg name=x output=y"))
     assert spell_configuration(config) == ["optimizer=fedavg", "local.learning_rate=0.5", "launcher=sim", "workers=8"]
+
+
+def test_a_setting_that_a_choice_lacks_is_not_spelled():
+    stored = complete_request(validate(compose("model=booth dataset=none steps=5")))
+    assert stored["model"]["precision"] == "float32"
+    assert spell_configuration(stored) == ["optimizer=adag", "model=booth", "dataset=none", "steps=5"]
 
 
 def test_the_named_code_is_not_imported(tmp_path):

@@ -104,7 +104,8 @@ def test_settings_of_the_inner_optimizer_are_for_the_optimizers_that_run_it():
     runs = combine("optimizer=whole.py,agn local.learning_rate=0.1,0.2")
     assert [each.config.local.get("learning_rate") for each in runs] == [None, 0.1, 0.2]
     own, agn = build_contenders(Overrides.parse([*BOOTH.split(), "optimizer=whole.py,agn", "local=adabelief"]))
-    assert ({*own.space}, {*agn.space}) == ({"optimizer.window"}, {"optimizer.window", "local.learning_rate"})
+    assert {*own.space} == {"optimizer.window"}
+    assert {*agn.space} == {"optimizer.window", "local.learning_rate", "local.b1"}
     with pytest.raises(ConfigError, match="cannot apply"):
         build_contenders(Overrides.parse([*BOOTH.split(), "optimizer=whole.py", "local.learning_rate=0.1,0.2"]))
 

@@ -74,7 +74,7 @@ def test_search_spaces_are_guessed_within_what_the_factory_takes_unless_they_are
     assert ends == {"factor": ("0.05", "1"), "momentum": ("0", "0.95"), "gain": ("2", "20")}
     decorate("factor=(1, 2, 'log'), clip=[None, 3], window=None, includes={'agn': 'optimizer.factor=1'}")
     (own,) = build_contenders(Overrides.parse([*BOOTH.split(), "optimizer=mine.py"]))
-    assert {*own.space} == {"optimizer.factor", "optimizer.clip", "local.learning_rate"}
+    assert {*own.space} == {"optimizer.factor", "optimizer.clip", "local.learning_rate", "local.b1"}
     assert own.space["optimizer.factor"][:4] == (1, 2, True, False)
     assert [each.other for each in own.includes] == ["agn"]
 

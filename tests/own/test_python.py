@@ -142,7 +142,7 @@ assert "constants.py" in plugins.bundle_of("__main__:rule").files
     [
         pytest.param("seed=1,2", "seed=1, and perhaps others: still improving", 1, id="a warning for seeds"),
         pytest.param("local.learning_rate=0.001,0.002", "2 of these 2 runs were still", 1, id="a count for rivals"),
-        pytest.param("batch_size=1,2", "still improving", 1, id="a count for workloads"),
+        pytest.param("model.noise=0,9", "still improving", 1, id="a count for workloads"),
     ],
 )
 def test_a_sweep_prints_each_warning_once_and_no_summaries(capsys, swept, text, count):

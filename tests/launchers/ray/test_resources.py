@@ -15,6 +15,7 @@ from distopt.errors import DistoptError
 from distopt.launchers.ray import launch
 from distopt.launchers.ray.hosts import local_cluster
 from distopt.runs import results
+from distopt.runs.recorder import RESERVED
 from distopt.training.building import build
 from scripts.tools.processes import LIMIT_S, Launched
 
@@ -83,7 +84,7 @@ def test_a_full_disk_ends_a_run_that_only_this_machine_can_reach(tmp_path: Path)
             addresses = listening([driver, *launched.processes()])
             assert addresses
             assert addresses <= {"127.0.0.1", "::1", "::ffff:127.0.0.1"}
-            most = stream.stat().st_size + 100_000
+            most = max(stream.stat().st_size, RESERVED) + 100_000  # the other folder needs its reserve
             driver.rlimit(psutil.RLIMIT_FSIZE, (most, most))
             launched.wait_for(lambda: "training goes on" in launched.output)
             driver.terminate()

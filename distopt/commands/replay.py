@@ -68,7 +68,7 @@ def main(args: argparse.Namespace) -> int:
         config["trust_code"] = True
     else:
         trust.require(recorded.folder, config, "--trust-code")
-    simulated_again = _is_vectorized(recorded) and recorded.status in ("done", "stopped", "diverged")
+    simulated_again = _has_other_programs(recorded) and recorded.status in ("done", "stopped", "diverged")
     if simulated_again:
         devices.request_cpu_devices(config)  # before the first repetition starts JAX
     verdict = _repeat(recorded, config | _follow_trace(recorded), args.tolerance)
@@ -90,6 +90,11 @@ class Verdict(NamedTuple):
 def _is_vectorized(run: "Run") -> bool:
     """Return whether a simulation computed windows together; runs of earlier versions do not tell."""
     return bool(run.info.get("vectorized", run.config["launcher"]["name"] == "sim"))
+
+
+def _has_other_programs(run: "Run") -> bool:
+    """Return whether a simulation was compiled otherwise than its replay, and so may round differently."""
+    return _is_vectorized(run) or bool(run.config["launcher"].get("share_programs"))
 
 
 def _follow_trace(recorded: "Run") -> dict[str, Any]:
@@ -145,7 +150,7 @@ def _compare(
     if all(a.tobytes() == b.tobytes() for a, b in pairs):
         return Verdict(True, f"identical: {commits} commits replayed, every bit of the final center is the same")
     devices = [_devices(run) for run in (recorded, replayed)]
-    reordered = _is_vectorized(recorded) or _sums_in_another_order(recorded) or devices[0] - {"cpu"}
+    reordered = _has_other_programs(recorded) or _sums_in_another_order(recorded) or devices[0] - {"cpu"}
     upgraded = recorded.info.get("code") != replayed.info["code"]
     upgraded |= any("previous" in entry for entry in recorded.info.get("resumed", []))
     tolerance = most if most is not None else ROUNDED if reordered or upgraded else 0

@@ -171,6 +171,14 @@ def test_a_difference_is_inconclusive_only_if_the_run_was_vectorized_with_others
     assert together.endswith("repeat it with launcher.width=1")
 
 
+def test_a_run_with_shared_programs_replays_although_it_is_not_vectorized(tmp_path):
+    settings = "launcher=sim launcher.share_programs=true model.hidden=[6] model.activation=tanh evaluate.points=1"
+    run = distopt.run(f"{settings} steps=20 optimizer=easgd optimizer.equilibrium=relative output={tmp_path}")
+    assert not run.info["vectorized"]
+    assert main(["replay", str(run.folder)]) == 0
+    assert main(["replay", str(run.folder), "--tolerance", "0"]) == 0
+
+
 def test_a_simulation_that_amplifies_rounding_is_repeated_in_its_own_engine(tmp_path, capsys):
     settings = "launcher=sim model.hidden=[16] evaluate.points=1 steps=600 optimizer=diloco optimizer.window=4"
     run = distopt.run(f"{settings} compression=topk local.learning_rate=0.03 output={tmp_path}")

@@ -52,7 +52,10 @@ def as_on_gpus(monkeypatch):
         repetition(f"{MLP} optimizer=easgd workers=2 evaluate.average=polynomial"),
         repetition(f"{MLP} optimizer=aeasgd model.sharding=none"),
         repetition(f"{MLP} optimizer=scaffold workers=3 clients.share=0.5"),
-        repetition(f"{GPT} optimizer=diloco model.sharding=pipeline micro_batch_size=4 compression=powersgd"),
+        repetition(  # the default learning rate is unstable with PowerSGD, and amplifies rounding errors
+            f"{GPT} optimizer=diloco model.sharding=pipeline micro_batch_size=4 compression=powersgd "
+            "local.learning_rate=0.01"
+        ),
         repetition(f"{GPT} optimizer=adag model.sharding=tensor launcher.servers=2"),
         repetition("optimizer=averaging optimizer.window=3 model=nets.py:build_torch local=momentum"),
         repetition("optimizer=averaging optimizer.window=3 model=nets.py:build_nnx local=momentum"),

@@ -26,6 +26,9 @@ def inputs(tmp_path, monkeypatch):
         ("refusal", "adag local=schedule_free_sgd"),
         ("prediction", f"backup optimizer.backups=2 workers=3 seed=3 steps=7 {LAST_FAILURE} evaluate.every=3"),
         ("resume engines", f"ensemble workers=3 seed=5 clients.epochs=1 {OVERFLOW}"),
+        ("resume engines", f"adpsgd workers=8 launcher.width=1 {OVERFLOW}"),
+        ("effect", "eamsgd compression=sign compression.error_feedback=false"),
+        ("effect", "aeasgd optimizer.atomic=false compression=sign compression.error_feedback=false"),
         ("effect", "choco optimizer.encoder.error_feedback=false"),
         (
             "engines",
@@ -63,6 +66,13 @@ def test_the_laws_apply_and_hold(laws, words):
     assert record["laws"] == dict.fromkeys(laws.split(), True)
 
 
-@pytest.mark.parametrize("words", ["dataset.partition=dirichlet dataset.alpha=2", "local=adamw local.decayed=matrices"])
+@pytest.mark.parametrize(
+    "words",
+    [
+        "dataset.partition=dirichlet dataset.alpha=2",
+        "local=adamw local.decayed=matrices",
+        "compression=sign compression.error_feedback=false",
+    ],
+)
 def test_a_setting_that_acts_is_not_called_idle(words):
     assert "no effect" not in str(train(Draw("launcher=sim optimizer=agn"), words).info["warnings"])

@@ -88,9 +88,11 @@ class Draw(NamedTuple):
         return self.base.startswith("launcher=ray")
 
     def can_have(self, feature: str) -> bool:
-        """Return whether the launcher has a feature. All-reduce takes a process and a core for each worker."""
+        """Return whether the launcher has a feature. All-reduce and small actors take a core for each worker."""
         return not feature.startswith(
-            ("cluster", "launcher.exchange") if self.is_real else f"{support.ON_LOSS}=replace"
+            ("cluster", "launcher.exchange", "launcher.workers_per_actor")
+            if self.is_real
+            else f"{support.ON_LOSS}=replace"
         )
 
     def spell(self, *more: str) -> list[str]:

@@ -213,6 +213,8 @@ def list_values(drawn, key):
         values = ["0.004", "0.03"]
     elif "whole" in wanted:
         values = ["1", "2", "3"]
+    elif isinstance(default, str | list):  # the choice itself is refused, so no message names its values
+        values = []
     else:
         values = [f"{default * factor:g}" for factor in (0.4, 2)] if default else ["0.25", "0.5"]
     return [value for value in values if value != shown(default) and not complain(value)]

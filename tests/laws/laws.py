@@ -235,6 +235,8 @@ def check_neutral(drawn, run):
     sizes = run.info["shard_sizes"], run.commits.get("update", pd.Series()).value_counts()
     if "fold" in words and any(len(set(each)) > 1 for each in sizes):
         return False  # a robust fold gives commits equal weights, and ends with the last full round
+    if "evaluate.every" in words and any(run.config["stop"][key] for key in ("loss", "accuracy", "target")):
+        return False  # these criteria stop a run at an evaluation
     is_sparse = words.startswith("compression")
     if is_sparse and any(value for key, value in flat(run.config).items() if key.endswith("bytes_per_s")):
         return False  # the indices of its messages take time

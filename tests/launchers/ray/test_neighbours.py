@@ -115,8 +115,10 @@ def killed(tmp_path: Path, *settings: str, times: int = 1, code: int = 0) -> Run
     folder = tmp_path / "results" / "run"
     with Launched("run", *LONG, *settings, cwd=tmp_path) as launched:
         for number in range(times):
-            launched.wait_for(lambda n=number: recorded(folder) > 20 + 400 * n and len(launched.workers()) > n)  # type: ignore[misc]
-            launched.workers()[-1].kill()
+            launched.wait_for(lambda n=number: recorded(folder) > 20 + 400 * n and len(launched.workers()) == 4)  # type: ignore[misc]
+            victim = launched.workers()[-1]  # later its replacement, while the others may have finished
+            victim.kill()
+            launched.wait_for(lambda victim=victim: victim not in launched.workers())
         assert launched.end() == code, launched.output
         assert launched.left_over() == []
     return results.load(folder)

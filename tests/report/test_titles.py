@@ -116,6 +116,23 @@ def test_a_caption_leaves_a_setting_to_the_rows_if_only_some_have_it(tmp_path):
     assert "strided pattern" not in describe(tmp_path, streaming, "optimizer=diloco")
 
 
+@pytest.mark.parametrize(
+    ("runs", "phrase"),
+    [
+        (
+            ("optimizer=diloco", "optimizer=slowmo optimizer.learning_rate=1"),
+            "outer learning rate 0.7 (diloco), 1 (slowmo)",
+        ),
+        (
+            ("optimizer=diloco compression=int8", "optimizer=diloco compression=sparse_loco"),
+            "compression error feedback 0.95 (SparseLoCo), with compression error feedback (int8)",
+        ),
+    ],
+)
+def test_a_caption_titles_the_settings_in_which_the_rows_differ(tmp_path, runs, phrase):
+    assert phrase in caption([results.load(write_composed(tmp_path, overrides)) for overrides in runs])
+
+
 def test_a_caption_names_nothing_that_had_no_effect(tmp_path):
     shared = "workers=8 dataset.partition=label steps=5"
     alone = describe(tmp_path, f"optimizer=sequential {shared}")

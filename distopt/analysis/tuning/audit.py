@@ -168,7 +168,7 @@ def _of_search(own: Sequence[Tuned], goal: Goal, min_rounds: int) -> Iterator[tu
     trials = [trial for each in own for trial in each.trials]
     if 2 * (failed := sum(trial.failed for trial in trials)) > len(trials):
         how = "failed" if goal.target is None else "failed or missed the target"
-        yield "failed", f"{failed} of {len(trials)} trials {how}"
+        yield "failed", f"{failed} of {len(trials)} trials {how}, so it may do better; give ranges in which it learns"
     runs = [score for each in own for score in each.final or each.default if score.ending != "failed"]
     if runs and (rounds := float(np.median([score.rounds for score in runs]))) < min_rounds:
         yield "rounds", f"its runs have {rounds:.0f} rounds, and the method needs about {min_rounds}; raise the budget"

@@ -142,7 +142,7 @@ def test_the_table_tells_the_outer_learning_rate_from_the_inner(race, capsys, ou
     write_run(race, "diloco", rate=0.1, optimizer={"name": "diloco", "window": 10, "learning_rate": outer_rate})
     table = read_table(race, capsys)
     assert "learning_rate means local.learning_rate" in table
-    assert (f"optimizer.learning_rate {outer_rate} (DiLoCo)" in table) == (outer_rate != 0.7)
+    assert (f"outer learning rate {outer_rate} (DiLoCo)" in table) == (outer_rate != 0.7)
 
 
 def test_a_target_that_does_not_hold_is_not_shown_as_reached(tmp_path, capsys):

@@ -62,7 +62,7 @@ def read_cells(text):
     """Return the first number of each cell, and how far the value that it was rounded from may lie."""
     cells = []
     for number, exponent, unit in re.findall(
-        r"(?<![\w.\[])([\d,]+\.?\d*)(e[-+]\d+)?(?: \[[^]]*\])?(?: (B|kB|MB)\b)?", text
+        r"(?<![\w.\[])(\d[\d,]*\.?\d*)(e[-+]\d+)?(?: \[[^]]*\])?(?: (B|kB|MB)\b)?", text
     ):
         factor = float(f"1{exponent}") * UNITS.get(unit, 1)
         cells.append((float(number.replace(",", "")) * factor, 0.51 * factor / 10 ** len(number.partition(".")[2])))

@@ -236,10 +236,12 @@ def load(folder: str | Path) -> Run:
 def _load(folder: Path) -> Run:
     if not folder.is_dir():
         raise ResultsError(f"{folder}: no such folder; give the folder of a run, or one with runs below it")
-    info = _read_mapping(folder / "run.json", INFO, ("status", "clock"))
+    info = _read_mapping(folder / "run.json", INFO, ("status", "clock", "workers"))
     if info["status"] == "running" and not held(folder):
         info |= {"status": "interrupted", "reason": "its process is gone"}
-    config = completed(_read_mapping(folder / "config.yaml", CONFIG, ("optimizer", "seed", "workers")))
+    config = completed(
+        _read_mapping(folder / "config.yaml", CONFIG, ("optimizer", "seed", "workers", "evaluate", "stop"))
+    )
     evals = read_columns(folder, "evals", str(info["status"]))
     if (folder / "summary.json").is_file():
         summary = _read_mapping(folder / "summary.json")

@@ -139,6 +139,16 @@ def test_damage_is_named_and_the_other_runs_are_read(tmp_path, name, content):
     assert str(tmp_path / "bad" / name) in problems[0]
 
 
+@pytest.mark.parametrize(
+    ("name", "key"), [("run.json", "workers"), ("config.yaml", "evaluate"), ("config.yaml", "stop")]
+)
+def test_a_missing_key_that_comparisons_read_is_named(tmp_path, name, key):
+    file = folders.write(tmp_path / "a") / name
+    file.write_text(file.read_text().replace(key, f"x{key}"))
+    with pytest.raises(ResultsError, match=f"{name}: has no {key}; delete the folder"):
+        load(file.parent)
+
+
 def test_missing_column_is_named(tmp_path):
     folder = folders.write(tmp_path / "a", eval_rows=folders.evals().drop(columns="split"))
     with pytest.raises(ResultsError, match="split"):

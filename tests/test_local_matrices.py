@@ -10,11 +10,11 @@ import jax.numpy as jnp
 import numpy as np
 import optax
 import pytest
+from distopt.compat.settings import STACKED
 from omegaconf import OmegaConf
 
 import distopt
 from distopt import config, optimizers
-from distopt.compat.settings import STACKED
 from distopt.errors import ConfigError
 from distopt.optimizers import local
 from distopt.rules import Commits, DistributedOptimizer

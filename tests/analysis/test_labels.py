@@ -5,9 +5,9 @@ import json
 import pickle
 
 import pytest
+from distopt.compat.labels import read_label
 
 from distopt.analysis.labels import Label
-from distopt.compat.labels import read_label
 from distopt.report.labels import Names
 
 

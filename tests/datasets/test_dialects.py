@@ -12,11 +12,11 @@ import numpy as np
 import pandas as pd
 import pyarrow as pa
 import pytest
+from distopt.compat.settings import completed
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 import distopt
-from distopt.compat.settings import completed
 from distopt.datasets.cells import number
 from distopt.datasets.dataset import leaves
 from distopt.datasets.tabular import conversion, frames

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 
 import numpy as np
 import pytest
+from distopt.compat.settings import completed
 
 import distopt
 from distopt import datasets
-from distopt.compat.settings import completed
 from distopt.config import compose, validate
 from distopt.datasets.dataset import in_memory, whole
 from distopt.datasets.examples import choose_example

@@ -8,13 +8,13 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 import pytest
+from distopt.compat.settings import completed
 from flax import nnx
 
 from distopt import models
 from distopt.adapters import layouts
 from distopt.adapters.plain import plain_task
 from distopt.adapters.settings import Adapter
-from distopt.compat.settings import completed
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.training.building import build

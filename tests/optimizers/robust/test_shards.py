@@ -4,8 +4,8 @@ from functools import cache
 
 import numpy as np
 import pytest
-
 from distopt.compat import corrections
+
 from distopt.config import compose, validate
 from distopt.datasets.partition import partition
 from distopt.training import building

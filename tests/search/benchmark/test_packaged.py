@@ -6,12 +6,12 @@ from itertools import product
 
 import numpy as np
 import pytest
+from distopt.compat import corrections
 
 import distopt
 from distopt import datasets
 from distopt.analysis.benchmark.searches import RETIMED
 from distopt.analysis.goal import HOLD
-from distopt.compat import corrections
 from distopt.report.benchmark import list_tables, read_rows
 from distopt.report.figures.benchmark import draw_speedups
 from distopt.schema.overrides import Overrides

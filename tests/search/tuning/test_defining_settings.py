@@ -3,15 +3,15 @@
 from types import SimpleNamespace
 
 import pytest
-
 from distopt.compat.spaces import FORMER_SPACES
+from distopt.search.tuning.earlier import restore_spaces
+
 from distopt.config.spaces import Range
 from distopt.report.labels import Names
 from distopt.report.page.answers import list_unsearched
 from distopt.schema.choices import descriptions, packaged, read_unsearched
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import build_contenders
-from distopt.search.tuning.earlier import restore_spaces
 from distopt.search.tuning.starts import build_domain
 from distopt.settings import flat
 from scripts.references.config_files import read_config_file

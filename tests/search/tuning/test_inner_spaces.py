@@ -3,16 +3,16 @@
 import json
 
 import pytest
+from distopt.compat.spaces import FORMER_SPACES
+from distopt.search.tuning.earlier import restore_spaces
 
 from distopt.analysis.tuning.audit import compare_spaces
 from distopt.cli import main
-from distopt.compat.spaces import FORMER_SPACES
 from distopt.config.spaces import Range, declared
 from distopt.errors import ConfigError
 from distopt.schema.choices import descriptions, packaged
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import build_contenders
-from distopt.search.tuning.earlier import restore_spaces
 from distopt.search.tuning.settings import Settings
 from distopt.search.tuning.workload import build_workload, enter_methods
 

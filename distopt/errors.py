@@ -31,6 +31,10 @@ class ResultsError(DistoptError):
     """A results folder that cannot be written, or cannot be read."""
 
 
+class UnwritableError(ResultsError, OSError):
+    """An output folder that takes no files, at least for the moment."""
+
+
 def listed(names: Iterable[str], most: int = 20) -> str:
     """Return the first names, separated by commas, and how many others there are."""
     every = list(names)

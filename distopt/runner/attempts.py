@@ -4,6 +4,7 @@ import time
 import traceback
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -13,13 +14,17 @@ from rich.console import Console
 
 from distopt import config as configuration
 from distopt import plugins
-from distopt.errors import DistoptError, unwritten
+from distopt.errors import DistoptError, UnwritableError, unwritten
+from distopt.launchers.failures import is_own_failure
 from distopt.runner import run as runner
 from distopt.runner.contents import select_current
 from distopt.runner.finished import History, Past, claim
 from distopt.runs import provenance
+from distopt.runs.recorder import RESERVED
+from distopt.runs.stops import Cause, Stop
 from distopt.settings import changed, numbers
 from distopt.system.files.lock import Claim, is_free
+from distopt.system.files.rescue import require_writable, retry_write
 from distopt.system.signals import Interrupt
 
 if TYPE_CHECKING:
@@ -89,7 +94,7 @@ class Job(NamedTuple):
 class Made(NamedTuple):
     """The results of runs that were made together; some may have been found, made by another process meanwhile."""
 
-    runs: Sequence["Run | Past | str | None"]  # or why there are no results; None: the run was not started
+    runs: Sequence["Run | Past | Stop | None"]  # or why there are no results; None: the run was not started
     seconds: float = 0.0
     elsewhere: bool = False  # another process is making them
     signalled: bool = False  # a stop signal came, possibly after their training had ended
@@ -97,7 +102,7 @@ class Made(NamedTuple):
     @property
     def interrupted(self) -> bool:
         """Whether a signal asked to stop while they were made."""
-        ended = (run.status for run in self.runs if not isinstance(run, str | None))
+        ended = (run.status for run in self.runs if run is not None)
         return self.signalled or "interrupted" in ended
 
 
@@ -111,7 +116,11 @@ def attempt(
     """Make runs together, but for those that another process has made since the sweep began.
 
     This process trains them, unless `instead` makes them elsewhere while it holds their claims.
+
+    Raises:
+        UnwritableError: their output stays unwritable, so that all later runs would fail too.
     """
+    require_output(jobs[0])  # else a claim would lock nothing
     claims: list[Claim] = []
     try:
         for job in jobs:
@@ -125,11 +134,29 @@ def attempt(
         begin()
         configs = [job.plain for job in left]
         made = instead(left) if instead else carry_out(configs, console, said, Interrupt(listens=True))
+        require_output_after(jobs[0], made)
         runs = iter(made.runs)
         return made._replace(runs=[next(runs) if isinstance(each, Job) else each for each in found])
     finally:
         for each in claims:
             each.release()
+
+
+def require_output(job: Job) -> None:
+    """Wait until a job's output has room for a run's folder; raises UnwritableError if the failure lasts."""
+    retry_write(partial(require_writable, job.output, RESERVED))
+
+
+def require_output_after(job: Job, made: Made) -> None:
+    """Raise UnwritableError if runs have failed and their output stays unwritable; it names where they are saved."""
+    failed = [run for run in made.runs if run is not None and run.status == "failed"]
+    if not failed:
+        return
+    try:
+        require_output(job)
+    except UnwritableError as error:
+        saved = [run.info["reason"] for run in failed if not isinstance(run, Past | Stop)]
+        raise UnwritableError("\n".join([str(error), *saved])) from None
 
 
 def _found(job: Job, console: Console, *, alone: bool) -> Past | Job:
@@ -163,21 +190,28 @@ def carry_out(configs: Sequence[dict[str, Any]], console: Console, said: set[str
     """Make runs together; every end but Ctrl-C is a result. If they cannot be made together, each is made alone."""
     started = time.monotonic()
     try:
-        runs = runner.run_together(configs, console, interrupt=interrupt, said=said)
+        runs = retry_write(partial(runner.run_together, configs, console, interrupt=interrupt, said=said))
         return Made(runs, time.monotonic() - started, signalled=interrupt())
-    except DistoptError as error:
-        reason = str(error)
-    except OSError as error:
-        reason = unwritten(error)
     except Exception as error:  # no bug, here or in a library, may end a long sweep
-        traceback.print_exc()
-        reason = f"{type(error).__name__}: {error}"
+        stop = explain_failure(error)
     if len(configs) == 1 or interrupt():
-        return Made([reason] * len(configs), signalled=interrupt())
-    each: list[Run | Past | str | None] = []
+        return Made([stop] * len(configs), signalled=interrupt())
+    each: list[Run | Past | Stop | None] = []
     for config in configs:  # one of them may be to blame
         made = carry_out([config], console, said, interrupt)
         each += made.runs
         if made.interrupted:
             break
     return Made([*each, *[None] * (len(configs) - len(each))], time.monotonic() - started, signalled=made.signalled)
+
+
+def explain_failure(error: Exception) -> Stop:
+    """Return the stop of a run that an exception has left without results; print the traceback of an unforeseen one."""
+    if isinstance(error, DistoptError):
+        reason = str(error)
+    elif isinstance(error, OSError):
+        reason = unwritten(error)
+    else:
+        traceback.print_exception(error)
+        reason = f"{type(error).__name__}: {error}"
+    return Stop(Cause.FAILURE, reason, is_own=is_own_failure(error))

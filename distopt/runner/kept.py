@@ -1,6 +1,7 @@
 """What is kept of one run: its folder, what `run.json` says, and the trackers that follow it."""
 
 import math
+import os
 import shutil
 from collections.abc import Mapping
 from contextlib import ExitStack, suppress
@@ -119,8 +120,9 @@ class ActiveRun:
 
     def discard_new_folder(self) -> None:
         """Remove the folder that `open` has made, since the run does not start."""
-        if self._new_folder:
-            shutil.rmtree(self._new_folder, ignore_errors=True)
+        if self._new_folder and os.path.exists(self._new_folder):
+            with suppress(OSError):
+                retry_write(partial(shutil.rmtree, self._new_folder))
 
     def _keep_inputs(self, folder: Path) -> None:
         """Store the preprocessing and the user's code."""

@@ -4,8 +4,8 @@ import json
 import signal
 import sys
 import tempfile
-from collections.abc import Mapping, Sequence
-from contextlib import chdir
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import chdir, contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -17,12 +17,14 @@ from distopt import plugins
 from distopt.config.overrides import composing
 from distopt.config.quoting import quoted
 from distopt.errors import ConfigError, DistoptError
-from distopt.runner.attempts import Job, Made, attempt
+from distopt.runner.attempts import Job, Made, attempt, require_output
 from distopt.runs import results
+from distopt.runs.stops import Cause, Stop
 from distopt.schema.overrides import Overrides
 from distopt.system import process, signals
 from distopt.system.files.atomic import write_atomically
 from distopt.system.files.bundle import Bundle
+from distopt.system.files.rescue import open_output, retry_write
 from distopt.system.files.untrusted import reason
 
 UNTOLD = "its job ended without a result; see the launcher's logs"
@@ -40,24 +42,25 @@ class Plugin(NamedTuple):
 
         Raises:
             ConfigError: the launcher cannot be made, or starts no job.
+            UnwritableError: the output stays unwritable.
         """
-        sweeps = Path(jobs[0].output).absolute() / ".sweeps"
-        sweeps.mkdir(parents=True, exist_ok=True)
-        place = Path(tempfile.mkdtemp(prefix="jobs-", dir=sweeps))
-        for i, job in enumerate(jobs):
-            (place / f"{i}.json").write_text(json.dumps([job.label, OmegaConf.to_container(job.config, resolve=True)]))
-        untold = f"{UNTOLD} in {sweeps}"
+        open_output(jobs[0].output)
+        require_output(jobs[0])
+        place = retry_write(partial(_store_jobs, jobs))
+        untold = f"{UNTOLD} in {place.parent}"
         try:
             self._launch(place, len(jobs))
         except KeyboardInterrupt:
-            return [_made(place / f"{i}.end.json", None)._replace(signalled=True) for i in range(len(jobs))]
+            return [_made(place / f"{i}.end.json", job, None)._replace(signalled=True) for i, job in enumerate(jobs)]
         except DistoptError:
             raise
         except Exception as error:  # plugins raise their own errors, for the first job that fails
-            if not any(place.glob("*.end.json")):
-                raise ConfigError(f"hydra/launcher: no job has a result ({reason(error)}); see {sweeps}") from None
-            untold = f"{untold} ({reason(error)})"
-        return [_made(place / f"{i}.end.json", untold) for i in range(len(jobs))]
+            require_output(jobs[0])
+            if not any(place.glob("*.end.json")) and not any(job.answer(job.history()) for job in jobs):
+                told = f"no job has a result ({reason(error)}); see {place.parent}"
+                raise ConfigError(f"hydra/launcher: {told}") from None
+            untold = f"{untold} (its first error: {reason(error)})"
+        return [_made(place / f"{i}.end.json", job, Stop(Cause.FAILURE, untold)) for i, job in enumerate(jobs)]
 
     def _launch(self, place: Path, count: int) -> None:
         from hydra._internal.callbacks import Callbacks
@@ -73,7 +76,41 @@ class Plugin(NamedTuple):
             task = partial(_run, str(place), str(Path.cwd()), plugins.held())
             launcher = Plugins.instance().instantiate_launcher(context, task, config)
             files = Overrides.parse(words).without("hydra").to_args()
-            launcher.launch([[*files, f"+job={i}"] for i in range(count)], initial_job_idx=0)
+            with _awaiting_all_jobs() if "submitit" in type(launcher).__module__ else nullcontext():
+                launcher.launch([[*files, f"+job={i}"] for i in range(count)], initial_job_idx=0)
+
+
+def _store_jobs(jobs: Sequence[Job]) -> Path:
+    """Write the label and the configuration of each job into a new folder, and return that."""
+    sweeps = Path(jobs[0].output).absolute() / ".sweeps"
+    sweeps.mkdir(exist_ok=True)
+    place = Path(tempfile.mkdtemp(prefix="jobs-", dir=sweeps))
+    for i, job in enumerate(jobs):
+        (place / f"{i}.json").write_text(json.dumps([job.label, OmegaConf.to_container(job.config, resolve=True)]))
+    return place
+
+
+@contextmanager
+def _awaiting_all_jobs() -> Iterator[None]:
+    """Defer the first error of submitit's jobs to the end of a block, so that Hydra waits for all of them."""
+    from unittest.mock import patch
+
+    import submitit
+
+    errors: list[Exception] = []
+    await_results = submitit.Job.results
+
+    def await_end(job: Any) -> list[Any]:
+        try:
+            return await_results(job)
+        except Exception as error:  # the job has ended without a result
+            errors.append(error)
+            return [None]
+
+    with patch.object(submitit.Job, "results", await_end):
+        yield
+    if errors:
+        raise errors[0]
 
 
 def _run(place: str, working: str, code: Mapping[str, Bundle], config: DictConfig) -> None:
@@ -94,16 +131,19 @@ def _attempt(place: str, working: str, config: DictConfig) -> Made:
     with chdir(working):
         made = attempt([Job.of(label, DictConfig(settings))], Console(quiet=True))
     (run,) = made.runs
-    told = {"reason": run} if isinstance(run, str | None) else {"folder": str(run.folder)}
+    told = {"reason": run and run.reason} if isinstance(run, Stop | None) else {"folder": str(run.folder)}
     ended = told | {"seconds": made.seconds, "elsewhere": made.elsewhere}
-    write_atomically(Path(place, f"{config.job}.end.json"), json.dumps(ended).encode())
+    retry_write(partial(write_atomically, Path(place, f"{config.job}.end.json"), json.dumps(ended).encode()))
     return made
 
 
-def _made(path: Path, otherwise: str | None) -> Made:
-    """Return what a job has written down; without that, a reason or None for a run that has not started."""
+def _made(path: Path, job: Job, otherwise: Stop | None) -> Made:
+    """Return what a job has written down, or else its finished run, or `otherwise`; None: it has not started."""
     if not path.is_file():
-        return Made([otherwise])
+        past = job.answer(job.history())
+        return Made([results.load(past.folder) if past else otherwise])
     told: dict[str, Any] = json.loads(path.read_text())
-    run = results.load(told["folder"]) if "folder" in told else told["reason"]
-    return Made([run], told["seconds"], told["elsewhere"])
+    if "folder" in told:
+        return Made([results.load(told["folder"])], told["seconds"])
+    stop = None if told["reason"] is None else Stop(Cause.FAILURE, told["reason"])
+    return Made([stop], told["seconds"], told["elsewhere"])

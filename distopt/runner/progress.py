@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Self
 
@@ -16,6 +17,7 @@ from rich.live import Live
 from rich.text import Text
 
 from distopt.errors import unwritten
+from distopt.system.files.rescue import retry_in_output
 from distopt.system.files.untrusted import BROKEN, regular
 from distopt.system.terminal import printable
 
@@ -118,10 +120,7 @@ class ProgressLine(ExitStack):
         if self._log is None:
             return
         try:
-            self._log.parent.mkdir(parents=True, exist_ok=True)
-            flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_NOFOLLOW | os.O_NONBLOCK
-            with open(os.open(self._log, flags, 0o666), "w", encoding="utf-8", errors="replace") as file:
-                file.write(f"{printable(line)}\n")
+            retry_in_output(self._log.parent, partial(_append_line, self._log, line))
         except OSError as error:
             self._print(f"warning: no log: {unwritten(error)}", "yellow")
             self._log = None
@@ -180,3 +179,10 @@ def round_duration(seconds: float) -> str:
     if seconds < 90 * 60:
         return f"{round(seconds / 60)} min"
     return f"{round(seconds / 3600, 1 if seconds < 36_000 else 0):g} h"
+
+
+def _append_line(log: Path, line: str) -> None:
+    log.parent.mkdir(parents=True, exist_ok=True)
+    flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_NOFOLLOW | os.O_NONBLOCK
+    with open(os.open(log, flags, 0o666), "w", encoding="utf-8", errors="replace") as file:
+        file.write(f"{printable(line)}\n")

@@ -11,6 +11,7 @@ from rich.console import Console
 from distopt import config as configuration
 from distopt import plugins
 from distopt.errors import ConfigError, DistoptError, out_of_memory, unwritten
+from distopt.launchers.failures import is_own_failure
 from distopt.launchers.interface import is_virtual, load_launcher
 from distopt.launchers.saved_state import LoopState
 from distopt.records import Watch
@@ -180,7 +181,8 @@ def _train_runs(runs: Sequence[ActiveRun], watch: Watch, display: Display, inter
             with suppress(OSError):  # the output may be a file on a full disk
                 display.update(news)
     except DistoptError as error:
-        return Stop(Cause.FAILURE, str(error))
+        is_own = is_virtual(experiments[0].config) and is_own_failure(error)  # Ray refuses for what its nodes lack
+        return Stop(Cause.FAILURE, str(error), is_own=is_own)
     except OSError as error:  # of the run's folder, or of folders that libraries use
         return Stop(Cause.FAILURE, unwritten(error))
     except (MemoryError, RuntimeError, ValueError) as error:

@@ -18,7 +18,7 @@ from distopt.launchers import reuse
 from distopt.launchers.interface import is_virtual
 from distopt.records import ANSWERED, FINISHED
 from distopt.runner import placement
-from distopt.runner.attempts import Job, Made, attempt
+from distopt.runner.attempts import Job, Made, attempt, explain_failure
 from distopt.runner.contents import describe_difference
 from distopt.runner.engines import preview_engine, preview_small_run
 from distopt.runner.estimate import duration, plan
@@ -29,6 +29,8 @@ from distopt.runner.progress import ProgressLine
 from distopt.runner.resources import Resources
 from distopt.runner.resume import explain_new_run
 from distopt.runs import commands, provenance
+from distopt.runs.stops import Stop
+from distopt.system.files.rescue import open_output
 from distopt.training.plan.loading import reusing
 
 if TYPE_CHECKING:
@@ -52,6 +54,12 @@ class End(NamedTuple):
     reason: str | None = None
     folder: Path | None = None  # None: it has none
     before: bool = False  # finished by an earlier command
+    is_by_machine: bool = False  # see `Stop.is_by_machine`
+
+    @classmethod
+    def of(cls, label: str, stop: Stop) -> "End":
+        """Return the end of a run that has no folder."""
+        return cls(label, stop.status, stop.reason, is_by_machine=stop.is_by_machine)
 
 
 class Sweep:
@@ -60,7 +68,8 @@ class Sweep:
     In virtual time runs that differ only in seed and numbers train together, and several processes may make runs side
     by side. A run is not repeated if one of the same fingerprint, code and loaded inputs is below its `output` and
     ended by itself (`done`, `stopped`, `diverged`). What another process is making at the moment comes last, when that
-    one has ended. Ctrl-C ends the sweep; runs that have not begun are `not started`.
+    one has ended. Ctrl-C ends the sweep; runs that have not begun are `not started`. An output
+    that stays unwritable ends it with UnwritableError.
     """
 
     def __init__(
@@ -110,7 +119,7 @@ class Sweep:
             try:
                 jobs[i] = Job.of(label, config)
             except DistoptError as error:
-                ends[i] = self._report_end(End(label, "failed", str(error)))
+                ends[i] = self._report_end(End.of(label, explain_failure(error)))
         self._progress.add_work(len(jobs))
         if not (self._executor or self._plugin):
             self._assign_gpus([job.plain for job in jobs.values() if is_virtual(job.plain)])
@@ -228,17 +237,19 @@ class Sweep:
             if made.elsewhere:
                 claimed += group
                 continue
-            trained_runs = sum(not isinstance(run, Past | str | None) for run in made.runs)
+            trained_runs = sum(not isinstance(run, Past | Stop | None) for run in made.runs)
             for i, run in zip(group, made.runs, strict=True):
                 job = remaining.pop(i)
                 if isinstance(run, Past):
                     yield i, self._report_end(End(job.label, run.status, None, run.folder, before=True))
-                elif isinstance(run, str):
-                    yield i, self._report_end(End(job.label, "failed", run))
+                elif isinstance(run, Stop):
+                    yield i, self._report_end(End.of(job.label, run))
                 elif run:
                     history.add(run.folder, run.info)
                     self._seconds.append(made.seconds / trained_runs)
-                    yield i, self._report_end(End(job.label, run.status, run.info["reason"], run.folder), run)
+                    is_by_machine = run.stop is not None and run.stop.is_by_machine
+                    end = End(job.label, run.status, run.info["reason"], run.folder, is_by_machine=is_by_machine)
+                    yield i, self._report_end(end, run)
             self._progress.advance(len(group), left_s=self._estimate_time(remaining, history))
 
     def _launch_jobs(self, plugin: Callable[[Sequence[Job]], list[Made]], jobs: Mapping[int, Job]) -> Attempts:
@@ -337,6 +348,8 @@ def sweep(
     compares: bool = False,
 ) -> list[End]:
     """Carry out a `Sweep` on this machine or on a cluster; raises DistoptError if that cannot make the runs."""
+    for _, config in configs[:1]:
+        open_output(config.output)
     make_sweep = partial(Sweep, console, ended, compares=compares)
     if resources.address is None:
         return make_sweep(processes=resources.processes).run(configs)

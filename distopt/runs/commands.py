@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -20,6 +21,7 @@ from distopt.schema.choices import SUFFIXES
 from distopt.system.files import formats
 from distopt.system.files.atomic import write_atomically
 from distopt.system.files.encodings import decoded
+from distopt.system.files.rescue import retry_in_output
 from distopt.system.files.untrusted import BROKEN, read_mapping, regular
 
 FILE = "commands.json"
@@ -80,7 +82,7 @@ def record(folder: Path, *, reused: bool = False) -> None:
     entries = [*_read_entries(folder), command._asdict()]
     content = {"format": formats.VERSIONS["commands"], "commands": entries}
     with suppress(OSError):  # a full disk has been reported by the run, whose results are whole without this file
-        write_atomically(folder / FILE, json.dumps(content, indent=1).encode())
+        retry_in_output(folder, partial(write_atomically, folder / FILE, json.dumps(content, indent=1).encode()))
 
 
 def read_commands(folder: Path) -> list[Command]:

@@ -5,7 +5,11 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from distopt.errors import is_lack_of_memory
 from distopt.records import Outcome
+from distopt.system import model_errors
+
+OWN_FAILURE = "own_failure"  # the key of `Stop.is_own` in `run.json`
 
 
 class Cause(Enum):
@@ -52,6 +56,7 @@ class Stop(NamedTuple):
     cause: Cause
     reason: str | None = None  # for people
     setting: str | None = None  # that ended it, with its value, such as `stop.updates=50`
+    is_own: bool = False  # a failure is known to follow from the configuration, so it would recur
 
     @classmethod
     def at_setting(cls, key: str, value: float, event: str) -> "Stop":
@@ -69,11 +74,24 @@ class Stop(NamedTuple):
         """Whether a larger budget would have let training continue."""
         return self.cause in (Cause.BUDGET, Cause.UPDATES, Cause.SECONDS)
 
+    @property
+    def is_by_machine(self) -> bool:
+        """Whether a process, a node, memory or a file system failed, which says nothing about the settings.
+
+        That holds for every failure that is not known to be the configuration's own. A lack of memory and an error of
+        the user's model cross compiled programs and processes only as text.
+        """
+        if self.cause is not Cause.FAILURE:
+            return False
+        reason = self.reason or ""
+        return is_lack_of_memory(reason) or not (self.is_own or model_errors.RAISED in reason)
+
     def make_outcome(
         self, center: dict[str, np.ndarray] | None = None, details: dict[str, Any] | None = None
     ) -> Outcome:
         """Return the outcome of a run that ended this way."""
-        return Outcome(self.status, self.reason, center, details or {})
+        own = {OWN_FAILURE: True} if self.is_own else {}
+        return Outcome(self.status, self.reason, center, (details or {}) | own)
 
 
 DONE = Stop(Cause.BUDGET)
@@ -82,7 +100,7 @@ SIGNALLED_EARLY = Stop(Cause.SIGNAL, "before training began")
 ABORTED = Stop(Cause.ABORT, "aborted")
 
 
-def read_stop(status: str, reason: str | None) -> Stop | None:
+def read_stop(status: str, reason: str | None, *, is_own: bool = False) -> Stop | None:
     """Return the stop that a stored status and reason record; None while the run is running."""
     setting = (reason or "").partition(" ")[0]
     key = setting.partition("=")[0]
@@ -92,5 +110,5 @@ def read_stop(status: str, reason: str | None) -> Stop | None:
         return ABORTED
     for cause in (Cause.BUDGET, Cause.STALL, Cause.SIGNAL, Cause.DIVERGENCE, Cause.FAILURE):
         if STATUSES[cause] == status:
-            return Stop(cause, reason)
+            return Stop(cause, reason, is_own=is_own)
     return None

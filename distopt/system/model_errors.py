@@ -9,6 +9,7 @@ from distopt.errors import is_lack_of_memory
 
 PACKAGE = f"{Path(__file__).parents[1]}{os.sep}"
 BEGIN, END = "<model error>", "</model error>"
+RAISED = "the model raised an error"
 FRAMES = 12  # the innermost ones, so that the message is printed whole
 LESS_MEMORY = (
     "To need less memory, set a smaller micro_batch_size or batch_size, or give each process a GPU of its own "
@@ -35,7 +36,7 @@ def wrap_error(error: BaseException) -> RuntimeError:
 def describe_error(error: BaseException) -> str | None:
     """Return the message for an error that `wrap_error` has caused, in this process or another; else None."""
     texts = re.findall(f"{BEGIN}(.*?){END}", str(error), re.DOTALL)
-    return f"the model raised an error:\n{texts[-1]}" if texts else None
+    return f"{RAISED}:\n{texts[-1]}" if texts else None
 
 
 def is_interrupt(error: BaseException) -> bool:

@@ -19,6 +19,7 @@ from distopt.runner.engines import preview_small_run
 from distopt.runner.finished import claim
 from distopt.runner.sweep import End, Sweep, duration
 from distopt.runs.results import load
+from distopt.runs.stops import Cause, Stop
 from scripts.tools.processes import Launched
 from tests.marks import repetition
 from tests.runner.sweeps import SMALL, sweep
@@ -112,7 +113,7 @@ def test_few_runs_that_share_programs_train_in_equal_numbers(tmp_path: Path, mon
 
     def attempt(jobs: Sequence[Job], *_: Any) -> Made:
         sizes.append(len(jobs))
-        return Made(["not made"] * len(jobs))
+        return Made([Stop(Cause.FAILURE, "not made")] * len(jobs))
 
     monkeypatch.setattr("distopt.runner.sweep.attempt", attempt)
     words = [f"optimizer.window={window} seed={seed}" for window, seeds in ((2, 4), (3, 2)) for seed in range(seeds)]

@@ -224,7 +224,7 @@ class Driver:
             return None
         problem = f"{team.name} failed: {failure.reason}"
         if failure.is_own_error or self._failure or not self._faults.survives_worker_loss:
-            return Stop(Cause.FAILURE, problem)
+            return Stop(Cause.FAILURE, problem, is_own=failure.is_by_setting)
         if self._faults.restarts_all:
             self._mode.ping_servers()  # its host may have had one
             return self._prepare_restart(problem)

@@ -22,6 +22,7 @@ from distopt.runner.executor.inputs import listing
 from distopt.runner.executor.protocol import NodeApi
 from distopt.runner.finished import Past
 from distopt.runs import checkpoints
+from distopt.runs.stops import Stop
 from distopt.system.files import transfer
 from distopt.system.files.bundle import Bundle
 from distopt.system.files.folders import cache
@@ -97,7 +98,7 @@ class Node(Service):
         resume = configs[0]["resume"] and str(self._incoming.rename(self._output / "resumed"))
         here = [{**config, "output": str(self._output), "resume": resume} for config in configs]
         made = await asyncio.wrap_future(self._thread.submit(self._train, here, data))
-        runs = [run if isinstance(run, str | None) else Past(run.folder, run.status, "") for run in made.runs]
+        runs = [run if isinstance(run, Stop | None) else Past(run.folder, run.status, "") for run in made.runs]
         return made._replace(runs=runs)
 
     def _train(self, configs: Sequence[dict[str, Any]], data: Sequence[Any]) -> Made:

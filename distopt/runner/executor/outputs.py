@@ -6,6 +6,7 @@ import tempfile
 import threading
 from collections.abc import Iterable, Mapping
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +20,7 @@ from distopt.runs import recorder, results, trust
 from distopt.system.files import bundle, transfer
 from distopt.system.files.atomic import write_atomically
 from distopt.system.files.lock import Lock
+from distopt.system.files.rescue import retry_write
 from distopt.system.files.untrusted import read_mapping
 
 DRIVERS = ("output", "trackers", "trust_code")  # settings that have other values on a node
@@ -37,7 +39,7 @@ class Destination(ExitStack):
         if self._folder:
             self.callback(Lock(self._folder).release)
         else:
-            recorder.require_place(config)
+            retry_write(partial(recorder.require_place, config))
 
     def receive(self, messages: Iterable[transfer.Message], originals: Mapping[str, str]) -> None:
         """Make the folder equal to the node's, with the driver's paths; it changes only once all files are here.
@@ -62,9 +64,9 @@ class Destination(ExitStack):
         config |= {key: self._config[key] for key in DRIVERS}
         folder = recorder.make_folder(config, info | recorder.BEGUN)
         self.callback(Lock(folder).release)
-        (folder / recorder.RESERVE).unlink()
+        retry_write((folder / recorder.RESERVE).unlink)
         if self._code:
-            trust.keep_code(folder, config, self._code)
+            retry_write(partial(trust.keep_code, folder, config, self._code))
         return folder
 
     def finish(self, turn: threading.Lock) -> results.Run:
@@ -117,4 +119,4 @@ def _track(run: results.Run, config: Mapping[str, Any]) -> None:
         tracking.log(News(*(table.to_dict("records") for table in tables)))
         before = update
     tracking.finish(run.status, run.summary)
-    write_atomically(run.folder / "run.json", json.dumps(run.info, indent=2).encode())
+    retry_write(partial(write_atomically, run.folder / "run.json", json.dumps(run.info, indent=2).encode()))

@@ -10,16 +10,18 @@ from rich.console import Console
 
 from distopt.errors import DistoptError, unwritten
 from distopt.launchers.ray.remote import wait_for_all
-from distopt.runner.attempts import Job, Made, attempt
+from distopt.runner.attempts import Job, Made, attempt, explain_failure
 from distopt.runner.executor.inputs import Order, Orders, listing, mirrored
 from distopt.runner.executor.outputs import Destination, restored
 from distopt.runner.executor.protocol import NodeApi
 from distopt.runner.executor.scheduler import Lost
 from distopt.runs import checkpoints
 from distopt.runs.results import Run
+from distopt.runs.stops import Stop
 from distopt.settings import changed
 from distopt.system.files import transfer
 from distopt.system.files.bundle import Bundle
+from distopt.system.files.rescue import retry_write
 from distopt.system.files.untrusted import reason
 
 SYNC_S = 5.0  # between two looks for a new checkpoint
@@ -72,19 +74,21 @@ class Actor:
                     order = self._orders.of(jobs)
                     places = [*map(stack.enter_context, map(Destination, jobs, order.configs))]
             except DistoptError as error:
-                return Made([str(error)] * len(jobs))
+                return Made([explain_failure(error)] * len(jobs))
             configs, originals = self._supply(order)
             running = self._handle.make.submit(configs, order.data)
             while checkpoints.wanted(configs[0]) and not wait_for_all([running], SYNC_S):
                 if snapshot := self._handle.snapshot.submit().get():  # a run with checkpoints trains alone
-                    places[0].receive(self._download(snapshot), originals)
+                    self._fetch(snapshot, places[0], originals)
             made = running.get()
-            runs: list[Run | str | None] = []
+            runs: list[Run | Stop | None] = []
             for place, run in zip(places, made.runs, strict=True):
-                if isinstance(run, str | None):
-                    runs.append(run and f"{restored(run, originals)} (on the node {self._host})")
+                if run is None:
+                    runs.append(None)
+                elif isinstance(run, Stop):
+                    runs.append(run._replace(reason=f"{restored(run.reason, originals)} (on the node {self._host})"))
                 else:
-                    place.receive(self._download(run.folder), originals)
+                    self._fetch(run.folder, place, originals)
                     runs.append(place.finish(self._turn))
             return made._replace(runs=runs)
 
@@ -117,6 +121,9 @@ class Actor:
             if self._stopped:
                 raise KeyboardInterrupt
             self._handle.receive.submit(message).get()
+
+    def _fetch(self, folder: Path, place: Destination, originals: Mapping[str, str]) -> None:
+        retry_write(lambda: place.receive(self._download(folder), originals))
 
     def _download(self, folder: Path) -> Iterator[transfer.Message]:
         message = self._handle.send.submit(folder).get()

@@ -11,9 +11,12 @@ from typing import Protocol
 from rich.console import Console
 
 from distopt.runner.attempts import Job, Made
+from distopt.runs.stops import Cause, Stop
 
 PROGRAMS = 16  # different sets of them that a process compiles before it is replaced, as they stay in memory
-KILLED = "the process that made it was killed, also when it ran alone; it may need more memory than there is"
+KILLED = Stop(
+    Cause.FAILURE, "the process that made it was killed, also when it ran alone; it may need more memory than there is"
+)
 
 
 class Lost(Exception):

@@ -3,6 +3,7 @@
 import shlex
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -34,6 +35,7 @@ from distopt.search.advice.timing import describe_servers
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.journal import turn
 from distopt.search.tuning.remarks import audit_final_runs
+from distopt.system.files.rescue import retry_write
 
 COARSE = Finding("screening", None, "each method had one coarse search; distopt tune searches more thoroughly")
 
@@ -236,4 +238,4 @@ def _spell_unstored(plan: Plan, rows: pd.DataFrame, column: str) -> dict[str, st
 def write_record(record: Record) -> None:
     """Write the record beside the runs, where `compare` and `report` read it."""
     with turn(record.folder):
-        write(record)
+        retry_write(partial(write, record))

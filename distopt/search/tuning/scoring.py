@@ -12,9 +12,8 @@ from rich.console import Console
 
 from distopt.analysis.goal import Goal, Score
 from distopt.analysis.tuning.tuned import Trial
-from distopt.errors import DistoptError, is_lack_of_memory
+from distopt.errors import DistoptError
 from distopt.runner.executor.interface import Interrupted, current
-from distopt.runner.executor.scheduler import KILLED
 from distopt.runner.progress import current_progress
 from distopt.runner.sweep import FEW, NOT_STARTED, End, Sweep
 from distopt.runs import results
@@ -53,7 +52,7 @@ class Scorer:
 
         Raises:
             Interrupted: by a stop signal.
-            DistoptError: a run was killed or ran out of memory twice, which says nothing about its setting.
+            DistoptError: the machine failed a run, and so did its repetition; or the output stays unwritable.
         """
         contender, budget = self._task.contender, self._task.goal.budget
         common = {"held_out": part if goal.split == "validation" and not goal.whole else None}
@@ -65,31 +64,35 @@ class Scorer:
         configs = [(f"{contender.label} {overrides}", contender.config(overrides)) for overrides in every]
         if not configs:
             return [() for _ in asked]
-        ends = self._make(configs)
+        sweep = self._sweep(len(configs))
+        ends = self._make(sweep, configs)
         for index, end in enumerate(ends):
-            if _lacked_memory(end):
-                ends[index] = self._repeat_alone(configs[index])
+            if end.is_by_machine:
+                ends[index] = self._repeat_run(sweep, configs[index], end)
         for reason in dict.fromkeys(end.reason for end in ends if end.status == "failed"):
             self._print(f"{contender.label}: a run failed: {reason}", "red")
         runs = (self._fresh.pop(end.folder, None) or results.load(end.folder) if end.folder else None for end in ends)
         scores = [goal.score(run) for run in runs]
         return [tuple(scores[i : i + len(seeds)]) for i in range(0, len(scores), len(seeds))]
 
-    def _make(self, configs: Sequence[tuple[str, DictConfig]]) -> list[End]:
-        ends = self._sweep(len(configs)).run(configs)
+    def _make(self, sweep: Sweep, configs: Sequence[tuple[str, DictConfig]]) -> list[End]:
+        ends = sweep.run(configs)
         if any(end.status in ("interrupted", NOT_STARTED) for end in ends):
             raise Interrupted
-        if killed := next((end for end in ends if end.reason == KILLED), None):
-            raise DistoptError(f"{killed.label}: {KILLED}; repeat the command to resume")
         return ends
 
-    def _repeat_alone(self, config: tuple[str, DictConfig]) -> End:
-        """Repeat a run that lacked memory, which other runs or programs may have held."""
-        self._print(f"warning: {config[0]}: ran out of memory, and is repeated", "yellow")
+    def _repeat_run(self, sweep: Sweep, config: tuple[str, DictConfig], first: End) -> End:
+        """Repeat by itself a run that the machine has failed, since that says nothing about its setting.
+
+        Any second failure stops the search: even a refusal may follow from the first, as from a lost node.
+        """
+        self._print(f"warning: {first.label}: is repeated, since it failed: {first.reason}", "yellow")
+        if first.folder:
+            self._fresh.pop(first.folder, None)
         gc.collect()  # the arrays of the failed run
-        (end,) = self._make([config])
-        if _lacked_memory(end):
-            remedy = "a lack of memory is no score: make room, or narrow the search, and repeat the command"
+        (end,) = self._make(sweep, [config])
+        if end.status == "failed":
+            remedy = "a failure of the machine is no score: remove its cause, and repeat the command to resume"
             raise DistoptError(f"{end.label}: {end.reason}\n{remedy}")
         return end
 
@@ -144,7 +147,3 @@ class Scorer:
 
     def _print(self, line: str, style: str) -> None:
         self._console.print(line, style=style, markup=False, soft_wrap=True, highlight=False)
-
-
-def _lacked_memory(end: End) -> bool:
-    return end.status == "failed" and is_lack_of_memory(end.reason or "")

@@ -10,11 +10,13 @@ import os
 import re
 import sys
 from collections.abc import Iterator
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import NamedTuple
 
 from distopt.system.files.atomic import write_atomically
+from distopt.system.files.rescue import retry_in_output
 from distopt.system.terminal import say
 
 LOG = ".distopt.sha256"
@@ -39,6 +41,9 @@ class GeneratedFile(NamedTuple):
         Raises:
             OSError: the folder cannot be written.
         """
+        return retry_in_output(folder, partial(self._write_once, folder, content))
+
+    def _write_once(self, folder: Path, content: bytes) -> Path:
         folder.mkdir(parents=True, exist_ok=True)
         path = next(path for path in self._list_paths(folder) if self._may_replace(path))
         # The log comes first, so that a crash or a simultaneous command leaves no file that it lacks.

@@ -13,6 +13,7 @@ import pytest
 
 from distopt.runner.attempts import Job, Made
 from distopt.runner.executor.local import Child, work
+from distopt.runs.stops import Cause, Stop
 from tests.runner.sweeps import sweep
 
 
@@ -47,7 +48,7 @@ def once_told(jobs: Sequence[Job]) -> Made:
     except FileExistsError:
         while not (output / "told").exists():
             time.sleep(0.01)
-    return Made(["not made"] * len(jobs))
+    return Made([Stop(Cause.FAILURE, "not made")] * len(jobs))
 
 
 def test_ctrl_c_during_the_imports_of_a_process_is_left_to_its_parent(monkeypatch, capfd) -> None:

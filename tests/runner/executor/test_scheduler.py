@@ -11,6 +11,7 @@ from rich.console import Console
 from distopt.errors import DistoptError
 from distopt.runner.attempts import Made
 from distopt.runner.executor.scheduler import KILLED, PROGRAMS, Lost, Scheduler
+from distopt.runs.stops import Cause, Stop
 
 LIMIT_S = 60
 
@@ -29,7 +30,7 @@ class Noting:
 
         def make(jobs):
             self._during(jobs[0].programs)
-            return Made([number])
+            return Made([Stop(Cause.FAILURE, number)])
 
         return SimpleNamespace(make=make, stop=lambda: None, close=lambda: self.alive.remove(number))
 
@@ -52,7 +53,7 @@ def test_a_task_goes_to_the_process_with_its_programs_unless_another_would_be_id
 
 def test_a_process_is_replaced_after_many_programs():
     with closing(Noting(1)) as backend:
-        assert backend.made(range(PROGRAMS + 2))[-3:] == ["0", "0", "1"]
+        assert backend.made(range(PROGRAMS + 2))[-3:] == [Stop(Cause.FAILURE, each) for each in "001"]
 
 
 def test_a_task_that_kills_its_process_is_tried_alone_and_costs_no_other():

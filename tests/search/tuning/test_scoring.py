@@ -34,7 +34,7 @@ def test_a_trial_that_lacks_memory_is_repeated_and_then_stops_the_tuning(tmp_pat
     with monkeypatch.context() as patch:
         fail_launches(patch, {1})
         assert list_scores(tmp_path / "once") == undisturbed
-    with monkeypatch.context() as patch, pytest.raises(DistoptError, match="a lack of memory is no score"):  # noqa: PT012
+    with monkeypatch.context() as patch, pytest.raises(DistoptError, match="the machine is no score"):  # noqa: PT012
         fail_launches(patch, {1, 2})
         list_scores(tmp_path / "twice")
     assert list_scores(tmp_path / "twice") == undisturbed

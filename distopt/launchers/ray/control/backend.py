@@ -119,7 +119,7 @@ class Backend:
             try:
                 applied = self.take_commit(commit)
             except Misfit as error:
-                self.ending.halt(Stop(Cause.FAILURE, str(error)))
+                self.ending.halt(Stop(Cause.FAILURE, str(error), is_own=True))
                 return
             if applied is not None:
                 self.publish(applied, began)

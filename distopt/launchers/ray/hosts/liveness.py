@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from distopt.launchers.failures import is_own_failure
 from distopt.launchers.ray.protocol import WorkerApi
 from distopt.launchers.ray.remote import Location, Pending, wait_for_all
 from distopt.launchers.ray.stalls import Stall
@@ -36,6 +37,7 @@ class Failure(NamedTuple):
 
     reason: str
     is_own_error: bool = False  # whether it raised an error itself, which a replacement would raise again
+    is_by_setting: bool = False  # whether that error follows from the configuration, and not from the machine
 
 
 @dataclass
@@ -141,7 +143,9 @@ class WorkerMonitor:
         try:
             actor.training.get()
         except RayError as error:
-            return Failure(describe_failure(error), is_own_error=isinstance(error, RayTaskError))
+            if isinstance(error, RayTaskError):
+                return Failure(describe_failure(error), is_own_error=True, is_by_setting=is_own_failure(error.cause))
+            return Failure(describe_failure(error))
         actor.training = None
         return None
 

@@ -6,7 +6,6 @@ from functools import partial
 import jax
 import numpy as np
 
-from distopt.errors import DistoptError
 from distopt.launchers.ray.control.client import ClientParts, make_state_wire
 from distopt.launchers.ray.modes.server.client import ServerClient
 from distopt.launchers.ray.modes.server.connection import CommitOutcome
@@ -20,7 +19,7 @@ from distopt.optimizers.parts.carried import Sent
 from distopt.rules import Message, Params
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import Shapes, shapes
-from distopt.training.server.messages import Delivery
+from distopt.training.server.messages import Delivery, Diverged
 from distopt.training.server.parts import ENVELOPES, cut, divide, join, part_of
 from distopt.trees import norms
 
@@ -78,7 +77,7 @@ class ShardClient(ServerClient):
         outcomes = [send_shard(0), *(future.result() for future in sending)]
         first = outcomes[0]
         if any(outcome.is_refused != first.is_refused for outcome in outcomes):
-            raise DistoptError(f"commit {commit.sequence} of worker {commit.worker} overflowed in only some shards")
+            raise Diverged(f"commit {commit.sequence} of worker {commit.worker} overflowed in only some shards")
         if first.reply is None:
             return first
         reply_shapes = self._shapes.params if first.is_refused else self._shapes.reply

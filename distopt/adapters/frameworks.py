@@ -61,7 +61,6 @@ class CallConvention:
 
     setup: ModuleSetup
     layout: str | None  # of the samples, a key of `layouts.LAYOUTS`; None if they leave no choice
-    has_plain_batch: bool = False  # tuples and dicts in place of a DataLoader's containers, as in release 0.4
 
 
 class Probe(NamedTuple):

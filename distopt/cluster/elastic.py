@@ -17,7 +17,7 @@ from distopt.cluster.draws import Workload, find_turnover
 from distopt.cluster.ports import NEVER
 from distopt.cluster.served import Simulation
 from distopt.cluster.settings import Cluster
-from distopt.cluster.workers import StepsOf, Update
+from distopt.cluster.workers import Position, StepsOf, Update
 from distopt.training.server.admission import Verdict
 
 
@@ -37,9 +37,9 @@ class ElasticSimulation(Simulation):
         self._excused: set[int] = set()  # workers that miss rounds, and have not failed
         self._alarm_s = NEVER  # when slots without a client next look for one
 
-    def updates(self) -> Iterator[Update]:
+    def updates(self, position: Position | None = None) -> Iterator[Update]:
         """Yield the updates. Each suspension and each return is one without commits, so that their order is known."""
-        yield from super().updates()
+        yield from super().updates(position)
         while self._waiting and self._absent_rounds and not self._admission.over:  # skip the rounds that nobody is in
             following = self._pool.next_return if self._pool else self._waiting[0][0]
             if following == NEVER:
@@ -48,6 +48,14 @@ class ElasticSimulation(Simulation):
             yield from self._admit(self._pop_waiting())
             yield from self._handle_events()
         self.workers.gone.update(worker for _, worker in self._waiting)
+
+    def _continue_from(self, position: Position) -> Iterator[Update]:
+        self._round = position.version if self._is_barrier else sum(position.commits) // self._load.workers
+        self._restore(position)
+        if present := self._excuse_absent(sorted(self._admission.active - self._admission.held)):
+            self._began_s = dict.fromkeys(map(self._group_of, present), self._server.served)
+            yield from self._restart(present)
+        yield from self._admit(list(position.admission["suspended"]) if position.admission else [])
 
     def _begin(self, workers: Sequence[int]) -> None:
         super()._begin(self._excuse_absent(workers))

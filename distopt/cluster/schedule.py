@@ -9,13 +9,15 @@ from distopt.cluster.laws import Law
 from distopt.cluster.served import Simulation
 from distopt.cluster.settings import Cluster
 from distopt.cluster.unsuited import check
-from distopt.cluster.workers import StepsOf, Update
+from distopt.cluster.workers import Position, StepsOf, Update
 from distopt.errors import ConfigError
 from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.spec.limits import StopCriteria
 
 
-def schedule(cluster: Cluster, load: Workload, steps_of: StepsOf | None = None) -> Iterator[Update]:
+def schedule(
+    cluster: Cluster, load: Workload, steps_of: StepsOf | None = None, position: Position | None = None
+) -> Iterator[Update]:
     """Return the updates of a run in the order applied, lazily; raises `ConfigError` at once for a bad pairing.
 
     An exchange takes local steps, uplink, a first-come-first-served queue, server work and downlink; equal times are
@@ -43,6 +45,7 @@ def schedule(cluster: Cluster, load: Workload, steps_of: StepsOf | None = None) 
         steps_of: gives the steps of a window when its worker opens it, after the previous update has been taken; None:
             λ steps, or what `load` says. An update without commits tells that a worker returned before this is called
             for the worker.
+        position: at which the workers of one server start from its center; None: the run's start.
     """
     if problems := check(cluster, load):
         raise ConfigError(problems)
@@ -50,13 +53,15 @@ def schedule(cluster: Cluster, load: Workload, steps_of: StepsOf | None = None) 
         return neighbours.schedule(cluster, load, load.peering)
     if load.regions:
         return regions.schedule(cluster, load, load.regions)
+    if position:
+        cluster = cluster._replace(start_s=position.time_s)
     if cluster.collective:
         cluster = cluster._replace(server=Law(0.0), shared=False)  # there is no server
     cluster = cluster.place_servers(load.workers)
     cluster = cluster._replace(server=cluster.server._replace(seconds=cluster.server.seconds / cluster.servers))
     is_elastic = find_turnover(cluster, load).is_elastic
     simulation = (ElasticSimulation if is_elastic else Simulation)(cluster, load, steps_of)
-    return simulation.workers.add_losses(simulation.updates())
+    return simulation.workers.add_losses(simulation.updates(position))
 
 
 def schedule_until_stop(

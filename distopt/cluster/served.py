@@ -10,7 +10,7 @@ import numpy as np
 from distopt.cluster.draws import Workload
 from distopt.cluster.ports import NEVER, ColocatedPorts, Port
 from distopt.cluster.settings import Cluster
-from distopt.cluster.workers import Commit, StepsOf, Update, Workers
+from distopt.cluster.workers import Commit, Position, StepsOf, Update, Workers
 from distopt.rules.windows import Judged
 from distopt.training.server.admission import Admission, Verdict
 
@@ -102,10 +102,28 @@ class Simulation:
         self._queue: list[tuple[float, int, Commit | _Answer | _Close | _Pull | _Start | str | None]] = []
         self._grace_s, self._closing = load.synchrony.grace, -1  # the last version with an end of its grace time
 
-    def updates(self) -> Iterator[Update]:
-        """Yield the updates; the simulation continues after one when the next one is requested."""
-        self._begin(sorted(self._admission.active))
+    def updates(self, position: Position | None = None) -> Iterator[Update]:
+        """Yield the updates from the start or from a position; the simulation continues when the next is requested."""
+        if position:
+            yield from self._continue_from(position)
+        else:
+            self._begin(sorted(self._admission.active))
         yield from self._handle_events()
+
+    def _continue_from(self, position: Position) -> Iterator[Update]:
+        """Let the workers that have steps left, and are not held, start from the center at a position."""
+        self._restore(position)
+        yield from self._restart(sorted(self._admission.active - self._admission.held))
+
+    def _restore(self, position: Position) -> None:
+        self.workers.skip_to(position)
+        self._admission = Admission(
+            self._load.synchrony, self._load.workers, np.flatnonzero(self.workers.left).tolist()
+        )
+        self._admission.version = position.version
+        if position.admission:
+            self._admission.load(position.admission)
+        self._answered = [commits % self._fetch for commits in position.commits]
 
     def _begin(self, workers: Sequence[int]) -> None:
         """Let workers open their first windows."""

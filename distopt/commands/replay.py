@@ -12,6 +12,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from distopt.commands import finite
+from distopt.migrations.settings import is_older
+from distopt.schema.run import RELEASE
 from distopt.system.terminal import say
 
 if TYPE_CHECKING:
@@ -50,7 +52,7 @@ def main(args: argparse.Namespace) -> int:
     from distopt.system import process
 
     process.set_up()
-    from distopt.errors import ResultsError
+    from distopt.errors import DistoptError, ResultsError
     from distopt.launchers.replay import use_threads_of
     from distopt.runs import moved, results, trust
     from distopt.training.worker import devices
@@ -71,10 +73,15 @@ def main(args: argparse.Namespace) -> int:
     simulated_again = _has_other_programs(recorded) and recorded.status in ("done", "stopped", "diverged")
     if simulated_again:
         devices.request_cpu_devices(config)  # before the first repetition starts JAX
-    verdict = _repeat(recorded, config | _follow_trace(recorded), args.tolerance)
-    if simulated_again and not verdict.accepted:
-        in_own_engine = _repeat(recorded, config, args.tolerance)
-        verdict = in_own_engine if in_own_engine.same_order else verdict
+    try:
+        verdict = _repeat(recorded, config | _follow_trace(recorded), args.tolerance)
+        if simulated_again and not verdict.accepted:
+            in_own_engine = _repeat(recorded, config, args.tolerance)
+            verdict = in_own_engine if in_own_engine.same_order else verdict
+    except DistoptError as error:
+        if not is_older(recorded.config):
+            raise
+        verdict = _reject(recorded, f"it cannot be repeated ({error})")
     say(verdict.text)
     return 0 if verdict.accepted else 1
 
@@ -87,9 +94,17 @@ class Verdict(NamedTuple):
     same_order: bool = True
 
 
+def _reject(recorded: "Run", finding: str, doubt: str | None = None) -> Verdict:
+    """Return the verdict on a repetition that is unlike its run; a `doubt` says why that need not be a fault."""
+    if is_older(recorded.config):
+        release = recorded.config["release"]
+        doubt = f"the run is of release {release}, and {RELEASE} may have corrected its results; see the changelog"
+    return Verdict(False, f"inconclusive: {finding}; {doubt}" if doubt else f"different: {finding}")
+
+
 def _is_vectorized(run: "Run") -> bool:
-    """Return whether a simulation computed windows together; runs of earlier versions do not tell."""
-    return bool(run.info.get("vectorized", run.config["launcher"]["name"] == "sim"))
+    """Return whether a simulation computed windows together."""
+    return bool(run.info.get("vectorized"))
 
 
 def _has_other_programs(run: "Run") -> bool:
@@ -132,7 +147,7 @@ def _repeat(recorded: "Run", config: dict[str, Any], tolerance: float | None) ->
         old, new = ({k: a for k, a in c.items() if k in carried or not k.startswith(STATE)} for c in (old, new))
         shapes, replayed_shapes = ({name: array.shape for name, array in sorted(c.items())} for c in (old, new))
         if shapes != replayed_shapes:
-            return Verdict(False, f"different: parameters {shapes} recorded, {replayed_shapes} replayed")
+            return _reject(recorded, f"parameters {shapes} recorded, {replayed_shapes} replayed")
         verdict = _compare(recorded, replayed, [(old[name], new[name]) for name in old], tolerance)
         recorded_order, replayed_order = (
             [list(run.commits.get(column, ())) for column in ORDER] for run in (recorded, replayed)
@@ -163,9 +178,8 @@ def _compare(
         return Verdict(True, f"alike: {told}, within the tolerance of {tolerance:g}{note}")
     if devices[0] != devices[1]:
         told += f"; the run was on {' and '.join(sorted(devices[0]))}, its replay on {' and '.join(sorted(devices[1]))}"
-    if most is None and (doubt := _explain_rounding(recorded, on_gpu=bool((devices[0] | devices[1]) - {"cpu"}))):
-        return Verdict(False, f"inconclusive: {told}{note}; {doubt}")
-    return Verdict(False, f"different: {told}{note}")
+    on_gpu = bool((devices[0] | devices[1]) - {"cpu"})
+    return _reject(recorded, told + note, _explain_rounding(recorded, on_gpu=on_gpu) if most is None else None)
 
 
 def _sums_in_another_order(run: "Run") -> bool:

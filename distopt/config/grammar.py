@@ -10,14 +10,12 @@ from typing import TYPE_CHECKING, Any
 
 from distopt.config.quoting import in_grammar, parsed, quoted
 from distopt.errors import ConfigError
-from distopt.schema import VERSION_KEYS
 from distopt.system.files.untrusted import reason
 
 if TYPE_CHECKING:
     from hydra.core.override_parser.types import Override
 
 _PASTED_SPACE = re.compile(r"\xa0(?=\+*[\w.@]+=)")  # a no-break space before an override, as a web page may have it
-_TRAILING_ZERO = re.compile(r"\d+\.\d+0\b")  # a version that a number would shorten
 
 
 def words(overrides: Any) -> list[str]:
@@ -53,8 +51,6 @@ def parse(overrides: Sequence[str]) -> list["Override"]:
                 f"{word}: cannot be parsed ({override}); write KEY=VALUE, a list in quotes: 'KEY=[1, 2]', "
                 "text that looks like a list or a sweep in two pairs: 'KEY=\"VALUE\"'"
             )
-        if override.key_or_group in VERSION_KEYS:
-            _require_versions(override)
         found.append(_in_decimals(override) if override.is_range_sweep() else override)
     return found
 
@@ -66,17 +62,6 @@ def swept(override: "Override") -> Iterator[str]:
     for value in override.sweep_iterator():
         word = Transformer.str(value)
         yield quoted(value) if isinstance(value, str) and isinstance(parsed(f"key={word}"), str) else word
-
-
-def _require_versions(override: "Override") -> None:
-    """Raise ConfigError if a function of the grammar has taken a version such as 0.10 for a number."""
-    values = swept(override) if override.is_choice_sweep() else [str(override.value())]
-    if lost := {*_TRAILING_ZERO.findall(str(override.input_line))} - {*_TRAILING_ZERO.findall(" ".join(values))}:
-        version = min(lost)
-        raise ConfigError(
-            f"{override.input_line}: reads {version} as a number; list the versions, as in "
-            f"{override.key_or_group}=0.9,{version}"
-        )
 
 
 def _in_decimals(override: "Override") -> "Override":

@@ -11,16 +11,14 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-import yaml
 from hydra._internal.core_plugins import file_config_source, importlib_resources_config_source
 from hydra._internal.sources_registry import SourcesRegistry
 from hydra.core.plugins import Plugins
 from hydra.plugins.config_source import ConfigLoadError, ConfigResult
-from omegaconf import DictConfig, OmegaConf
+from omegaconf import OmegaConf
 
-from distopt.schema import GROUPS, VERSION_KEYS
+from distopt.schema import GROUPS
 from distopt.schema.choices import SUFFIXES
-from distopt.settings import flat
 from distopt.system.files.encodings import decoded
 from distopt.system.terminal import warn_once
 
@@ -47,17 +45,7 @@ class FileConfigSource(file_config_source.FileConfigSource):
             raise ConfigLoadError(f"{Path(self.path, config_path)}: no such configuration file")
         text = decoded(file.read_bytes())
         content, header = OmegaConf.load(io.StringIO(text)), self._get_header_dict(text.lstrip().removeprefix("---"))
-        if isinstance(content, DictConfig) and (header["package"] == "_global_" or "/" not in config_path):
-            _restore_versions(content, text)
         return ConfigResult(provider=self.provider, path=self.full_path(), config=content, header=header)
-
-
-def _restore_versions(content: DictConfig, text: str) -> None:
-    """Give versions the text that a file has for them, also in its sweep: YAML reads `0.10` as 0.1."""
-    settings: Any = OmegaConf.to_container(content)
-    for key, value in flat(settings).items():
-        if isinstance(value, float) and key.removeprefix("hydra.sweeper.params.").lstrip("+") in VERSION_KEYS:
-            OmegaConf.update(content, key, flat(yaml.load(text, yaml.BaseLoader)).get(key, value))
 
 
 class ImportlibResourcesConfigSource(importlib_resources_config_source.ImportlibResourcesConfigSource):

@@ -5,6 +5,7 @@ from enum import Enum, auto
 from typing import Any, NamedTuple
 
 from distopt.records import Checkpoint
+from distopt.training.schedule.progress import Progress
 
 
 class LoopState(NamedTuple):
@@ -16,9 +17,9 @@ class LoopState(NamedTuple):
 
     @classmethod
     def read(cls, checkpoint: Checkpoint) -> "LoopState":
-        """Return the state in a checkpoint. Those of Ray up to release 0.6 lack `held_since`."""
+        """Return the state in a checkpoint."""
         numbers = checkpoint.numbers
-        return cls(numbers["evaluated"], numbers.get("since"), numbers["seconds"])
+        return cls(numbers["evaluated"], numbers["since"], numbers["seconds"])
 
     def add_to(self, checkpoint: Checkpoint) -> Checkpoint:
         """Return a checkpoint with this state."""
@@ -65,3 +66,23 @@ class EngineState(NamedTuple):
     def commits(self) -> Sequence[int]:
         """The number of each worker's commits so far."""
         return list(self.counters["sequence"])
+
+    @property
+    def steps(self) -> Sequence[int]:
+        """The local steps of each worker's commits so far, without those of a window that was computed ahead."""
+        steps = []
+        for place, commits in zip(self.counters["itineraries"], self.commits, strict=True):
+            is_ahead = place["windows"] > commits
+            steps.append(place["step"] - place["last"] if is_ahead else place["step"])
+        return steps
+
+    @property
+    def progress(self) -> Progress:
+        """The progress of a run with one server."""
+        return Progress(**self.counters.get("server", self.counters)["progress"])
+
+    @property
+    def admission(self) -> Mapping[str, Any] | None:
+        """What `Admission.save` returned in a run with one server; None if its engine needs no admission."""
+        saved: Mapping[str, Any] | None = self.counters.get("server", self.counters)["admission"]
+        return saved

@@ -1,11 +1,13 @@
 """Simulated time: a cluster model gives the commit order and the clock, and this process trains."""
 
-from collections.abc import Generator, Iterable, Sequence
+from collections.abc import Generator, Iterable, Iterator, Sequence
+from functools import partial
 
 import jax
 
 from distopt.cluster import Draws, Update, schedule
 from distopt.cluster.settings import OPTIONAL
+from distopt.cluster.workers import StepsOf
 from distopt.errors import ConfigError
 from distopt.launchers import footprint, step_time
 from distopt.launchers.inprocess.drawn_clients import DrawnClients
@@ -13,6 +15,7 @@ from distopt.launchers.inprocess.engine import WAITING, Engine
 from distopt.launchers.inprocess.engine_plan import EnginePlan, count_devices, plan_engine
 from distopt.launchers.inprocess.loop import train
 from distopt.launchers.inprocess.one_by_one import Single
+from distopt.launchers.inprocess.remainder import skip_saved_updates
 from distopt.launchers.inprocess.vectorized.chained import Chained
 from distopt.launchers.inprocess.vectorized.pool import Pool
 from distopt.launchers.inprocess.vectorized.run import Batched
@@ -95,23 +98,32 @@ def _start_training(
 ) -> Training:
     """Return the training loop of a run, with its commit order and its engine; `place` is the run's in the pool."""
     experiment = replica.experiment
-    cluster_model = cluster(experiment)
-    load = workload(experiment)
-    order: Iterable[Update] = schedule(cluster_model, load)
+    order: Iterable[Update] = _schedule_rest(experiment)
     if experiment.participation.turnover.draws_clients:
-        order = DrawnClients(order, experiment.workers)
+        earlier_commits = EngineState.read(experiment.start).commits if experiment.start else [0] * experiment.workers
+        order = DrawnClients(order, earlier_commits)
         experiment = experiment.with_clients(order.find_client)
     engine: Engine
     if pool is None:
         single = Single(experiment, replica)
         if isinstance(experiment.budget.until, Judged):  # only computing a window shows when it ends
-            order = schedule(cluster_model, load, single.windows.steps_of)
+            order = _schedule_rest(replica.experiment, single.windows.steps_of)
         engine = single
     elif plan.kind is EngineKind.CHAINED:
         engine = Chained(experiment, pool, place)
     else:
         engine = Batched(experiment, pool, place)
     return train(experiment, order, engine, replica, watch, interrupted)
+
+
+def _schedule_rest(experiment: Experiment, steps_of: StepsOf | None = None) -> Iterator[Update]:
+    """Return a run's commit order, from its checkpoint on if it has one."""
+    load = workload(experiment)
+    make_order = partial(schedule, cluster(experiment), load, steps_of)
+    if experiment.start is None:
+        return make_order()
+    has_one_server = not (load.peering or load.regions)
+    return skip_saved_updates(make_order(), experiment, experiment.start, make_order if has_one_server else None)
 
 
 def _train_until_waiting(training: Training, run: int) -> Generator[News, None, Outcome | None]:

@@ -96,7 +96,7 @@ def probe_conventions(framework: Framework, module: UserModule, conventions: Seq
 def _probe_convention(framework: Framework, builder: Builder, convention: CallConvention) -> Probe:
     if convention.setup.loss is None:
         return framework.probe_outputs(builder.build, convention)
-    loss = convention.setup.loss.bind_format(convention.layout, convention.has_plain_batch)
+    loss = convention.setup.loss.bind_format(convention.layout)
     return framework.probe_loss(builder.build, convention, loss)
 
 
@@ -181,8 +181,6 @@ def _describe_convention(result: ProbeResult) -> dict[str, str]:
     notes = {}
     if convention.layout:
         notes["input"] = convention.layout
-    if convention.has_plain_batch:
-        notes["batch"] = "plain tuples and dicts, as it fails with a DataLoader's containers"
     if setup.dtype != "float32":
         notes["dtype"] = setup.dtype
     if setup.loss and isinstance(setup.loss.function, lightning.Steps) and setup.loss.function.validates:

@@ -10,9 +10,10 @@ from rich.console import Console
 
 from distopt import config as configuration
 from distopt import plugins
-from distopt.config.identity import continues
-from distopt.config.recorded import changes_budget, find_stored_run
+from distopt.config.identity import continues, list_adjustable
+from distopt.config.recorded import changes_budget
 from distopt.errors import ResultsError
+from distopt.migrations.settings import is_older
 from distopt.records import COLUMNS, FINISHED, Checkpoint
 from distopt.runner.contents import describe_difference, hash_built, select_current
 from distopt.runner.extension import count_shared_commits, with_budgets_of
@@ -30,10 +31,13 @@ from distopt.runs.identity import (
     names_code,
     read_contents,
 )
+from distopt.runs.moved import find_stored_run
 from distopt.runs.provenance import code_of
 from distopt.runs.recorder import unfinished
 from distopt.runs.schema import EXTENDED, INFO, check_mapping
 from distopt.schema import Affects, affects
+from distopt.schema.run import RELEASE
+from distopt.settings import changed, flat
 from distopt.system.files import bundle, formats
 from distopt.system.files.bundle import Bundle
 from distopt.system.files.lock import Lock
@@ -90,7 +94,7 @@ def _find_named_attempt(config: Mapping[str, Any]) -> Path | None:
         way = f"`distopt run resume={folder}` continues it with its copy" if names_code(changes[0]) else "restore that"
         began = f"its unfinished run began with {describe_change(changes[0], config)}"
         raise ResultsError(f"name={config['name']}: {began}; {way}, or choose another name")
-    return folder if continues(config, stored, info.get("fingerprint")) else None
+    return folder if continues(config, stored) else None
 
 
 def kept_code(config: DictConfig, console: Console) -> dict[str, Bundle]:
@@ -148,7 +152,7 @@ def pick_up(config: Mapping[str, Any], locks: ExitStack) -> Cut:
         remedy = "; to train it for longer, add a larger budget" if info["status"] in FINISHED else ""
         raise ResultsError(f"resume={folder}: the run is {info['status']}, there is nothing left to do{remedy}")
     _require_files(folder, config, info.get("contents") or {})
-    if not continues(with_budgets_of(config, stored), stored, info.get("fingerprint")):
+    if not continues(with_budgets_of(config, stored), stored) or _is_edited(config, stored, info):
         raise _another_run(folder, "other settings or data files")
     if is_extended:
         return Cut(folder, lock, {}, None, [], EXTENDED + folder.name, {}, 0, is_extended=True)
@@ -156,6 +160,15 @@ def pick_up(config: Mapping[str, Any], locks: ExitStack) -> Cut:
     status = "killed" if info.get("status") == "running" else f"{info.get('status')}"
     words = f"the run was {status}" + (f" ({info['reason']})" if info.get("reason") else "")
     return _add_checkpoint(Cut(folder, lock, kept, None, [], words, {}, 0), config, info)
+
+
+def _is_edited(config: Mapping[str, Any], stored: Mapping[str, Any], info: Mapping[str, Any]) -> bool:
+    """Return whether a run's `config.yaml` no longer has its fingerprint; an older release's is not recomputed."""
+    if is_older(stored):
+        return False
+    adjustable = {key: value for key, value in flat(stored).items() if key in list_adjustable(stored)}
+    as_begun = changed(with_budgets_of(config, stored), adjustable)
+    return bool(configuration.fingerprint(as_begun) != info.get("fingerprint"))
 
 
 def extend(cut: Cut, longer: Experiment) -> Cut:
@@ -188,13 +201,19 @@ def _add_checkpoint(cut: Cut, config: Mapping[str, Any], info: Mapping[str, Any]
     change: dict[str, Any] = {}
     if info.get("code") != (code := code_of(config)):
         change = {"previous": {key: info.get(key) for key in ("code", "versions", "git")}}
-        problems.append(
-            f"{CHANGED} after update {start.update} (code {info.get('code')}, now {code}): the result may differ from "
-            "that of an uninterrupted run"
-        )
+        problems = [problem for problem in problems if not problem.startswith(CHANGED)]
+        problems.append(_describe_code_change(config, start.update, f"code {info.get('code')}, now {code}"))
     table = tables["commits"]
     samples = sum(table["samples"][: start.rows["commits"]].to_pylist()) if table else 0
     return cut._replace(start=start, problems=problems, change=change, samples=samples)
+
+
+def _describe_code_change(config: Mapping[str, Any], update: int, codes: str) -> str:
+    doubt = "the result may differ from that of an uninterrupted run"
+    if not is_older(config):
+        return f"{CHANGED} after update {update} ({codes}): {doubt}"
+    releases = f"release {config['release']}, now {RELEASE}"
+    return f"{CHANGED} after update {update} ({releases}): {doubt}; the changelog lists the corrected results"
 
 
 def _require_files(folder: Path, config: Mapping[str, Any], recorded: Contents) -> None:

@@ -72,7 +72,7 @@ def diagnose_run(run: Run) -> Diagnosis | None:
     if not run.finished:
         return None
     if run not in _DIAGNOSES:
-        _DIAGNOSES[run] = diagnose_curves(read_loss_curves(run), _read_constant_loss(run))
+        _DIAGNOSES[run] = diagnose_curves(read_loss_curves(run), run.info.get("constant_loss"))
     return _DIAGNOSES[run]
 
 
@@ -145,17 +145,6 @@ def _explodes_after(run: Run, update: float) -> bool:
         return False
     factor = GROWING if later[-1] == later.max() else EXPLODED
     return bool(later[-1] - later[0] > (factor - 1) * abs(later[0]))
-
-
-def _read_constant_loss(run: Run) -> float | None:
-    """Return the loss of the best constant prediction. Runs up to 0.6 lack it, and get that of uniform classes."""
-    if "constant_loss" in run.info:
-        recorded: float | None = run.info["constant_loss"]
-        return recorded
-    has_own_loss = "reduction" in (run.info.get("adapter") or ())
-    if run.info.get("kind") == "classes" and run.info.get("classes") and not has_own_loss:
-        return math.log(run.info["classes"])
-    return None
 
 
 def _find_relapse(loss: LossCurve) -> Diagnosis | None:

@@ -14,6 +14,12 @@ from distopt.settings import changed
 from distopt.system.files.places import list_moved
 
 
+def find_stored_run(config: Mapping[str, Any]) -> Path | None:
+    """Return the run that a configuration resumes or replays, if it does; a trace may also be a CSV file."""
+    folder = config.get("resume") or config.get("launcher", {}).get("trace")
+    return Path(folder).expanduser() if folder else None
+
+
 def relocate(
     config: Mapping[str, Any], folder: Path, contents: Contents, keys: Collection[str] | None = None
 ) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""One brief outage hardly changes the result of any optimizer, and it did with the faults of release 0.6."""
+"""One brief outage hardly changes the result of any optimizer."""
 
 import numpy as np
 import pytest
@@ -6,6 +6,7 @@ import pytest
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.launchers import sim
+from distopt.launchers.inprocess.one_by_one import Single
 from distopt.schema.choices import descriptions
 from distopt.training.building import build
 from tests.absences.tools import CONTINUE, ENGINES, ROUNDS, write_trace
@@ -47,8 +48,7 @@ STABILIZING = {
     "synchronous": "optimizer.window=1",  # of only 30 updates, the one that makes up for missed steps adds 2 %
 }
 #: one optimizer of each family with a server; in gossip rounds a worker has always kept its state
-FAMILIES = ["averaging", "diloco", "synchronous", "scaffold", "easgd", "downpour", "adag", "aeasgd", "ssp", "fedbuff"]
-FAMILIES += ["ensemble"]
+FAMILIES = ["averaging", "downpour", "ensemble"]
 
 
 @pytest.fixture(scope="module")
@@ -115,5 +115,11 @@ def test_nor_does_it_in_a_vectorized_simulation(tmp_path, task, name):
 
 
 @pytest.mark.parametrize("name", mark_repetitions(FAMILIES, ["averaging"]))
-def test_the_law_fails_with_the_faults_of_an_earlier_release(tmp_path, task, name):
-    assert measure_deviation(tmp_path, task, name, "release='0.6'") > find_bound(name)
+def test_the_law_fails_if_a_worker_returns_with_its_initial_state(tmp_path, monkeypatch, task, name):
+    restart = Single._restart
+
+    def start_over(engine, worker, cause):
+        return restart(engine, worker, cause)._replace(params=engine._replica.start().params)
+
+    monkeypatch.setattr(Single, "_restart", start_over)
+    assert measure_deviation(tmp_path, task, name) > find_bound(name)

@@ -42,10 +42,8 @@ def rules(tmp_path):
 
 
 @pytest.mark.parametrize("name", ["anchored", "relaxed_by_state"])
-def test_a_trace_trains_as_sampling_does_and_did_not_before(tmp_path, rules, name):
+def test_a_trace_trains_as_sampling_does(tmp_path, rules, name):
     assert_trace_equals_sampling(tmp_path, f"optimizer={rules}:{name}", ["single", "batched"])
-    with pytest.raises(AssertionError, match="Not equal to tolerance"):
-        assert_trace_equals_sampling(tmp_path, f"optimizer={rules}:{name} release='0.8'")
 
 
 @pytest.mark.parametrize(

@@ -114,13 +114,11 @@ def test_a_sweep_names_the_run_that_ended_for_lack_of_a_worker(tmp_path, capsys)
     assert re.findall(r"on_worker_loss=(\w+), and perhaps others: the run ended early: worker 2", printed) == ["null"]
 
 
-def test_a_return_after_the_time_limit_gives_an_update_only_in_earlier_releases(tmp_path):
+def test_a_return_after_the_time_limit_gives_no_update(tmp_path):
     trace = write_trace(tmp_path, " ".join(f"{worker},0,5" for worker in range(4)))
     run = run_task(tmp_path, f"{STEADY} {CONTINUE} {trace} stop.seconds=1")
     assert (run.status, run.summary["updates"]) == ("failed", 0)
     assert "from 0 s to 5 s, beyond stop.seconds=1" in run.info["reason"]
-    run = run_task(tmp_path, f"{STEADY} {CONTINUE} {trace} stop.seconds=1 release=0.6")
-    assert (run.status, run.summary["updates"], run.summary["time_s"]) == ("stopped", 1, pytest.approx(5.3))
 
 
 def test_a_cluster_with_absences_is_not_retimed(tmp_path):

@@ -211,7 +211,6 @@ def test_batch_statistics_survive_alike_in_both_engines(tmp_path, statistics):
     [
         "optimizer=scaffold",
         "optimizer=scaffold launcher.width=4",
-        "optimizer=scaffold release='0.6'",
     ],
 )
 def test_a_run_with_missed_rounds_continues_and_replays(tmp_path, capsys, overrides):
@@ -222,9 +221,8 @@ def test_a_run_with_missed_rounds_continues_and_replays(tmp_path, capsys, overri
     longer = distopt.run([f"resume={first.folder}"])
     assert longer.info["resumed"][0]["update"] == 8
     assert longer.commits.equals(whole.commits)
-    is_corrected = "release" not in overrides
-    assert whole.events["kept"].any() == is_corrected
-    assert (whole.commits.groupby("update")["rate"].nunique().max() == 1) == is_corrected
+    assert whole.events["kept"].any()
+    assert whole.commits.groupby("update")["rate"].nunique().max() == 1
     assert main(["replay", str(longer.folder)]) == 0
     assert "width=4" in overrides or capsys.readouterr().out.startswith("identical")
 

@@ -9,6 +9,7 @@ from distopt.errors import ConfigError
 from distopt.launchers.inprocess import engine_plan
 from distopt.schema.choices import descriptions
 from distopt.training.pipeline.stages import build_exchange
+from distopt.training.spec.participation import Outages, RestartCause
 from distopt.training.spec.resolve import resolve
 from tests.absences.tools import COSINE, ENGINES, assert_trace_equals_sampling, build_task
 from tests.marks import mark_repetitions, repetition
@@ -109,16 +110,7 @@ def test_in_every_engine(tmp_path, overrides):
     assert_trace_equals_sampling(tmp_path, overrides, ENGINES)
 
 
-@pytest.mark.parametrize(
-    "overrides",
-    [
-        f"optimizer=diloco compression=ef21 {COMPRESSING['ef21']}",
-        f"schedule=wsd {CLOCKS['workers']} {BUDGETS['epochs']}",
-        repetition(f"schedule=wsd {CLOCKS['server']} {BUDGETS['epochs']}"),
-        repetition(f"schedule=wsd {CLOCKS['local_epochs']} {BUDGETS['epochs']}"),
-        repetition("optimizer=post_local optimizer.warmup=5"),
-    ],
-)
-def test_the_law_fails_with_the_faults_of_an_earlier_release(tmp_path, overrides):
+def test_the_law_fails_if_a_missed_round_loses_the_workers_state(tmp_path, monkeypatch):
+    monkeypatch.setattr(Outages, "find_cause", lambda outages, is_intact: RestartCause.CRASH)
     with pytest.raises(AssertionError, match="Not equal to tolerance"):
-        assert_trace_equals_sampling(tmp_path, f"{overrides} release='0.7'")
+        assert_trace_equals_sampling(tmp_path, f"optimizer=diloco compression=ef21 {COMPRESSING['ef21']}")

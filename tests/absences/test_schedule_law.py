@@ -83,8 +83,9 @@ def test_a_fold_that_ends_with_the_smallest_shard_completes_its_schedule():
 
 
 @pytest.mark.parametrize("end", ENDS)
-def test_the_law_fails_with_the_faults_of_an_earlier_release(tmp_path, end):
-    overrides = f"optimizer=averaging steps=60 {COSINE} {ENDS[end]} {draw_outages(tmp_path, 0)} release='0.8'"
+def test_the_law_fails_if_the_schedule_keeps_its_length_without_outages(tmp_path, monkeypatch, end):
+    overrides = f"optimizer=averaging steps=60 {COSINE} {ENDS[end]} {draw_outages(tmp_path, 0)}"
+    monkeypatch.setattr("tests.clients.tools.fit_schedule", lambda experiment: experiment)
     with pytest.raises(AssertionError, match="Not equal to tolerance"):
         assert_rates_follow_steps(trained(build_task(overrides)).commits)
 

@@ -69,13 +69,10 @@ def test_fedavg_on_equal_shards_is_averaging():
     np.testing.assert_allclose(matrix(fedavg.center), matrix(averaging.center), atol=1e-5)
 
 
-@pytest.mark.parametrize(("release", "expected"), [("0.11", 0.5), ("0.10", 0.0)])
-def test_an_empty_place_in_the_last_buffer_is_no_commit_of_the_first_client(release, expected):
-    words = (
-        f"optimizer=ca2fl optimizer.buffer=2 local=sgd clients.share=0.34 clients.weighting=equal release='{release}'"
-    )
+def test_an_empty_place_in_the_last_buffer_is_no_commit_of_the_first_client():
+    words = "optimizer=ca2fl optimizer.buffer=2 local=sgd clients.share=0.34 clients.weighting=equal"
     rules, center, one = built(words).method.optimizer, jnp.zeros(1), jnp.ones(1, jnp.int32)
     visit = Visit(jnp.ones((1, 1)), Client(0 * one, jnp.ones(1), one), None)
     first = rules.server.update(Commits(0 * one, 0 * one, visit, None, one), rules.server.init(center, 2), center)
     last, _ = finish(rules, first.center, first.state, jax.tree.map(lambda leaf: leaf[0], visit), 1, 1)
-    assert last == expected, "the commit 1 of client 0, in a buffer of two"
+    assert last == 0.5, "the commit 1 of client 0, in a buffer of two"

@@ -48,11 +48,10 @@ def rule():
 """
 
 
-@pytest.mark.parametrize(("release", "rows"), [("0.6", 8), ("0.7", 2), ("0.8", 8)])
-def test_a_replaced_server_inherits_no_declaration_except_in_the_release_that_did(tmp_path, release, rows):
+def test_a_replaced_server_inherits_no_declaration(tmp_path):
     (path := tmp_path / "derived.py").write_text(DERIVED)
-    experiment = build_task(f"optimizer={path}:rule workers=8 clients.share=0.25 release='{release}'")
-    assert experiment.method.optimizer.server.init(PARAMS, 2).rule.shape == (rows,)
+    experiment = build_task(f"optimizer={path}:rule workers=8 clients.share=0.25")
+    assert experiment.method.optimizer.server.init(PARAMS, 2).rule.shape == (8,)
 
 
 def test_a_packaged_declaration_outlasts_the_wrappers_of_a_run():

@@ -120,7 +120,7 @@ def test_presets_set_sgd_and_weights_unless_the_user_does():
         assert (config.optimizer.name, config.local.name, config.clients.weighting) == (name, "sgd", "samples")
     config = compose(["optimizer=fedavg", "local=adam", "clients.weighting=equal"])
     assert (config.local.name, config.clients.weighting) == ("adam", "equal")
-    assert compose(["optimizer=fedopt"]).clients == {"share": 1, "weighting": "equal", "epochs": None, "legacy": False}
+    assert compose(["optimizer=fedopt"]).clients == {"share": 1, "weighting": "equal", "epochs": None}
 
 
 def test_a_run_by_key_is_found_again_by_its_command():

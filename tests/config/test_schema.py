@@ -1,10 +1,10 @@
 """The schema and `conf/` name the same settings, and a field alone decides how its setting is treated."""
 
 import pytest
-from distopt.compat.settings import completed
 
 import distopt
 from distopt.config import compose, fingerprint, validate
+from distopt.migrations.settings import completed
 from distopt.schema import GROUPS, SETTINGS
 from distopt.schema.choices import descriptions, packaged
 from distopt.settings import flat

@@ -26,9 +26,9 @@ def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-def load(table, release="0.10", header=True, **settings):
+def load(table, header=True, **settings):
     table.to_csv("table.csv", index=False, header=header)
-    return datasets.load({"name": "csv", "file": "table.csv", **settings}, release=release)
+    return datasets.load({"name": "csv", "file": "table.csv", **settings})
 
 
 @pytest.mark.parametrize("columns", [slice(None), slice(1, None)], ids=["identifiers", "only words"])
@@ -43,8 +43,7 @@ def test_the_further_header_rows_of_a_survey_are_no_samples(subheaders, columns)
     assert data.encoding.classes.tolist() == ["No", "Yes"]
     np.testing.assert_array_equal(data.train[0], expected.train[0])
     assert f"{len(subheaders)} more header row(s) skipped" in data.told[0]
-    for kept in (load(exported, skip_rows=0), load(exported, release="0.9")):
-        assert kept.classes == 2 + len(subheaders)
+    assert load(exported, skip_rows=0).classes == 2 + len(subheaders)
 
 
 @pytest.mark.parametrize("first", [["", "Daily", "Radio", "Yes"], [7, "Daily", "Radio", "Maybe"]])
@@ -68,7 +67,6 @@ def test_a_column_that_varies_only_by_rounding_is_constant():
     data = datasets.load(settings)
     assert np.isinf(data.encoding.std).tolist() == [True, True, False, False]
     assert "constant: sum, imputed" in data.told[0]
-    assert np.isfinite(datasets.load(settings, release="0.9").encoding.std).all()
 
 
 @pytest.mark.parametrize("decimal", ".,")

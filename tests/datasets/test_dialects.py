@@ -12,7 +12,6 @@ import numpy as np
 import pandas as pd
 import pyarrow as pa
 import pytest
-from distopt.compat.settings import completed
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -21,6 +20,7 @@ from distopt.datasets.cells import number
 from distopt.datasets.dataset import leaves
 from distopt.datasets.tabular import conversion, frames
 from distopt.errors import DataError
+from distopt.migrations.settings import completed
 from tests.datasets.tables import load
 
 ROWS = 40

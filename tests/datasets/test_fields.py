@@ -6,7 +6,6 @@ from types import SimpleNamespace
 
 import numpy as np
 import pytest
-from distopt.compat.settings import completed
 
 import distopt
 from distopt import datasets
@@ -15,6 +14,7 @@ from distopt.datasets.dataset import in_memory, whole
 from distopt.datasets.examples import choose_example
 from distopt.datasets.objects import scan
 from distopt.errors import ConfigError, DataError
+from distopt.migrations.settings import completed
 from distopt.training.building import build
 from distopt.training.worker.batches import Itinerary
 from tests.runner.interruptions import cut

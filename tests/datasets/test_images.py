@@ -125,7 +125,9 @@ def test_trained_models_and_stored_runs_keep_their_scaling():
     write_images("first", SCANS)
     for split in ("train", "val"):
         write_images(f"all/{split}", SCANS + 200)
-    fitted, former = datasets.load(SPLITS), datasets.load(SPLITS, release="0.4")
+    fitted = datasets.load(SPLITS)
+    of_upper_bytes = fitted.encoding._replace(pixel_range=None)  # as 0.4 stored it
+    former = datasets.load(SPLITS, source=Source("the run", of_upper_bytes))
     np.testing.assert_allclose(former.train[0][..., 0], (SCANS + 200) // 256 / 255, atol=1e-7)
     assert differences(fitted.encoding, former.encoding) == ["pixel_range"]
     for source, expected in (

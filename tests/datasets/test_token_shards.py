@@ -116,7 +116,6 @@ def test_megatrons_index_is_not_read_as_tokens():
     by_prefix = {**SETTINGS, "file": "web*"}
     data = datasets.load(by_prefix)
     assert (data.validation[0][:].tolist(), data.warnings) == (datasets.load(SETTINGS).validation[0][:].tolist(), ())
-    assert not datasets.load(by_prefix, release="0.8").validation[0][-1:].any()
     with pytest.raises(DataError, match=r"web\.idx: is Megatron's index of documents; name the \.bin"):
         datasets.load({**SETTINGS, "file": "web.idx"})
     Path("web.json").write_text("{}")

@@ -25,6 +25,5 @@ def test_it_accepts_the_slow_links_and_stragglers_of_its_rivals():
     assert predict_seconds(f"optimizer=sequential {unequal}") == pytest.approx(2)
 
 
-@pytest.mark.parametrize("overrides", ["optimizer=downpour workers=1", "optimizer=sequential release='0.8'"])
-def test_a_remote_server_and_a_stored_run_keep_their_network(overrides):
-    assert predict_seconds(f"{overrides} cluster=wan") > 4
+def test_a_remote_server_keeps_its_network():
+    assert predict_seconds("optimizer=downpour workers=1 cluster=wan") > 4

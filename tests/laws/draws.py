@@ -29,7 +29,7 @@ LEFT_OUT = {
     "they divide other data": "dataset.validation_fraction",
     "they need devices, which a process gets at its start": "launcher.devices launcher.actors model.sharding matmul",
     "they need other hardware": "launcher.address launcher.gpus launcher.cpus launcher.placement launcher.object_store",
-    "they are for stored runs and debuggers": "release legacy_kernels clients.legacy debug",
+    "they are for stored runs and debuggers": "release debug",
     "they name the user's metrics": "evaluate.maximize evaluate.minimize",
 }
 OVERFLOW = "dataset.file=overflow.npz evaluate.samples=8 model.activation=gelu"

@@ -8,7 +8,6 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 import pytest
-from distopt.compat.settings import completed
 from flax import nnx
 
 from distopt import models
@@ -17,6 +16,7 @@ from distopt.adapters.plain import plain_task
 from distopt.adapters.settings import Adapter
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
+from distopt.migrations.settings import completed
 from distopt.training.building import build
 from distopt.training.checks import probes
 

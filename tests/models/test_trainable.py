@@ -33,7 +33,7 @@ def test_yaml_has_the_settings_of_the_factory(name: str) -> None:
     module = "analytic" if name in models.ANALYTIC else name
     parameters = inspect.signature(getattr(importlib.import_module(f"distopt.models.{module}"), name)).parameters
     settings = config.compose([f"model={name}"])["model"]
-    given = {"shape", "classes", "kind", "sparse", "pipeline", "release"}
+    given = {"shape", "classes", "kind", "sparse", "pipeline"}
     assert set(settings) - models.OTHERS_READ == set(parameters) - given
 
 

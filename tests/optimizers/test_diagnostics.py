@@ -5,12 +5,12 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from distopt import optimizers
 from distopt.errors import ConfigError
 from distopt.optimizers import compression
 from distopt.optimizers.parts import additive, adopt_center, commit_delta, diagnostics
 from distopt.rules import Commits, DistributedOptimizer, WorkerRule
 from distopt.testing import train
+from tests.optimizers.exchanges import build_rules
 from tests.optimizers.tools import array
 from tests.small import SGD, UNEVEN, experiment
 
@@ -60,7 +60,7 @@ def test_what_cannot_be_recorded_is_refused() -> None:
     with pytest.raises(
         ConfigError, match=r"diagnostics of optimizer=agn: \['speed'\] must be a list of some of progress"
     ):
-        optimizers.from_config(config | {"diagnostics": ["speed"]}, experiment("downpour", local=SGD).method.local)
+        build_rules(config | {"diagnostics": ["speed"]}, experiment("downpour", local=SGD).method.local)
     silent = DistributedOptimizer(WorkerRule(commit_delta, adopt_center), additive())
     with pytest.raises(ValueError, match=r"WorkerRule.sends"):
         diagnostics.observed(silent, ["progress"])

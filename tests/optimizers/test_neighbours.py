@@ -24,6 +24,7 @@ from distopt.topologies import Topology, from_edges
 from distopt.training import building
 from distopt.training.checks.warnings import warnings_of
 from tests.marks import mark_repetitions, repetition
+from tests.optimizers.exchanges import build_rules
 from tests.optimizers.peers import drawn, graph, rounds, steps, still
 from tests.small import blobs, experiment
 
@@ -335,7 +336,7 @@ def test_a_graph_that_does_not_suit_the_method_is_refused(
 ) -> None:
     config = configured(name, topology, workers)
     with pytest.raises(ConfigError, match=f"topology={topology['name']} optimizer={name}: .*{told}"):
-        optimizers.topology_of(config, optimizers.from_config(config, optax.identity()))
+        optimizers.topology_of(config, build_rules(config, optax.identity()))
 
 
 @pytest.mark.parametrize(
@@ -353,7 +354,7 @@ def test_a_graph_that_does_not_suit_the_method_is_refused(
 )
 def test_other_graphs_are_taken(name: str, topology: str, workers: int) -> None:
     config = configured(name, {"name": topology}, workers)
-    found = optimizers.topology_of(config, optimizers.from_config(config, optax.identity()))
+    found = optimizers.topology_of(config, build_rules(config, optax.identity()))
     assert isinstance(found, Topology)
 
 
@@ -382,7 +383,7 @@ def test_without_a_server_nobody_refuses_commits() -> None:
 def test_what_needs_a_server_is_refused(others: dict[str, Any], told: str) -> None:
     config = configured("dpsgd", {"name": "ring"}, 4) | others
     with pytest.raises(ConfigError, match=f"optimizer=dpsgd: .*{told}"):
-        optimizers.from_config(config, optax.identity())
+        build_rules(config, optax.identity())
 
 
 @pytest.mark.parametrize("clock", ["samples", "updates"])

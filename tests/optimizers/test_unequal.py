@@ -7,7 +7,6 @@ import numpy as np
 import optax
 import pytest
 
-from distopt import optimizers
 from distopt.errors import ConfigError
 from distopt.optimizers.ace import ace
 from distopt.optimizers.averaging import averaging
@@ -27,6 +26,7 @@ from distopt.testing import train
 from distopt.training.server.update import idle
 from tests.marks import repetition
 from tests.optimizers.compression.tools import NOTHING
+from tests.optimizers.exchanges import build_rules
 from tests.optimizers.quadratics import MINIMUM, TIMES, B, H, order, settle, together
 from tests.optimizers.tools import array, centers, equal, follow, server, window
 from tests.small import experiment
@@ -254,4 +254,4 @@ def test_several_things_in_a_message_are_not_compressed() -> None:
     compression = {"name": "int8", "error_feedback": True}
     config = {"optimizer": {"name": "scaffold", "window": 1, "learning_rate": 1.0}, "compression": compression}
     with pytest.raises(ConfigError, match="multi-part messages"):
-        optimizers.from_config(config, optax.sgd(0.1))
+        build_rules(config, optax.sgd(0.1))

@@ -183,8 +183,7 @@ def test_fragments_warn_of_an_update_that_differs_on_a_flat_array(part, blend, w
     assert any("one flat array" in warning for warning in run.info["warnings"]) == warns
 
 
-def test_fragments_refuse_own_replies_except_in_a_run_of_an_earlier_release():
+def test_fragments_refuse_own_replies():
     task = "launcher=sim model=logistic steps=2 evaluate.points=1 optimizer=rules.py:rules optimizer.part=reply"
     with pytest.raises(ConfigError, match="replies of its own"):
         distopt.run(task, "fragments.blend=0.5")
-    assert distopt.run(task, "fragments.blend=0.5 release=0.5").finished

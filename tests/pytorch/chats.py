@@ -8,7 +8,6 @@ import numpy as np
 from distopt import datasets
 from distopt.datasets.transforms.tokenizer import Tokenizer
 from distopt.schema.choices import packaged
-from distopt.schema.run import RELEASE
 from tests.pytorch import tiny
 
 PROMPT = "{% if add_generation_prompt %}[a]{% endif %}"
@@ -24,13 +23,12 @@ def written(records, name="rows.jsonl"):
     return name
 
 
-def loaded(file, template=TURNS, start=(), release=RELEASE, **settings):
+def loaded(file, template=TURNS, start=(), **settings):
     backend = tiny.tokenizer().backend_tokenizer.to_str()
     own = Tokenizer("tiny", None, backend, tiny.VOCABULARY, 200, 0, start, (), template, (("eos_token", "<end>"),))
     return datasets.load(
         packaged(f"dataset/{Path(file).suffix[1:]}") | {"file": file, "context": "auto"} | settings,
         own,
-        release=release,
     )
 
 

@@ -218,7 +218,6 @@ def test_a_difference_means_eager_execution_or_else_must_be_accepted(tmp_path, m
     assert task.eager
     assert "a batch of 17 samples unlike smaller ones (line 9 of ghost.py). So it runs eagerly" in task.warnings[0]
     assert not build(validate(compose([*words, "micro_batch_size=16"]))).problem.model.eager
-    assert not build(validate(compose([*words, "release=0.4"]))).problem.model.eager, "a stored run keeps its graphs"
     words.append("adapter.execution=converted")
     with pytest.raises(ConfigError, match=r"a batch of 17 samples .*line 9 of ghost.py.* conversion_check=warn"):
         distopt.run(words)

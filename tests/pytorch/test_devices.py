@@ -286,8 +286,6 @@ def test_auto_warns_and_takes_the_cpu_if_cuda_fails(tmp_path, monkeypatch, on_cp
     (warning,) = [each for each in run.info["warnings"] if each.startswith("adapter.device=auto")]
     assert "not compiled with CUDA" in warning
     np.testing.assert_equal(run.params, on_cpu.params)
-    old = build_experiment("auto", "release=0.5")
-    assert module_device.place(old.config, old.problem.model) == [], "it stays where its release computed"
 
 
 @pytest.mark.parametrize(

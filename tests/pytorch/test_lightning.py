@@ -94,13 +94,12 @@ def test_evaluations_are_those_of_the_validation_step(tmp_path, how, execution, 
     assert [warning in each for each in run.info["warnings"] if "_step" in each] == [True] * bool(warning)
 
 
-@pytest.mark.parametrize(
-    ("more", "cause"), [("model.how=fails", "no attribute 'trainer'"), ("release=0.5", "ignores its")]
-)
-def test_a_validation_step_that_is_not_used_is_named(more, cause):
-    task = build(validate(compose(f"model={__name__}:Smoothed adapter.execution=eager {DATA} {more}"))).problem.model
+def test_a_validation_step_that_is_not_used_is_named():
+    task = build(
+        validate(compose(f"model={__name__}:Smoothed adapter.execution=eager {DATA} model.how=fails"))
+    ).problem.model
     assert [metric.name for metric in task.metrics] == ["loss", "size"]
-    assert any(cause in warning and "validation_step" in warning for warning in task.warnings)
+    assert any("no attribute 'trainer'" in warning and "validation_step" in warning for warning in task.warnings)
 
 
 def test_a_loss_may_return_metrics_in_evaluation_only(tmp_path):

@@ -56,10 +56,10 @@ def compare_with_pytorch(experiment, key):
     return float(np.ravel(outputs)[0]) / expected.item()
 
 
-@pytest.mark.parametrize("overrides", ["adapter.execution=eager", "adapter.execution=converted", "release=0.6"])
+@pytest.mark.parametrize("overrides", ["adapter.execution=eager", "adapter.execution=converted"])
 def test_layers_keep_the_modes_that_the_constructor_set(overrides):
     ratio = compare_with_pytorch(build_tuned(overrides), jax.random.key(1))
-    assert (ratio == pytest.approx(1, rel=1e-5)) == (overrides != "release=0.6")
+    assert ratio == pytest.approx(1, rel=1e-5)
 
 
 @pytest.mark.parametrize(("returns", "ratio"), [("loss", 2), ("margin", 1), ("accuracy", 1)])

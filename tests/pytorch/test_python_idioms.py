@@ -75,11 +75,6 @@ def loss(model, batch):
     return (model(batch.get_indices()) - batch.level).square().mean()
 
 
-def tuple_loss(model, batch):
-    assert type(batch) is tuple
-    return loss(model, Pair(*batch))
-
-
 def list_overrides(model, function):
     return [f"model={__name__}:{model}", f"dataset={__name__}:pairs", f"model.loss={__name__}:{function}"]
 
@@ -104,13 +99,6 @@ def test_the_check_finds_a_lost_gradient_although_ids_are_floats(monkeypatch):
     monkeypatch.setattr(Aliases, "replace", lambda self, value: value)
     with pytest.raises(ConfigError, match="table gets a gradient in PyTorch, and none after conversion"):
         build(validate(compose([*list_overrides("Lookup", "loss"), "adapter.execution=converted"])))
-
-
-@pytest.mark.parametrize(("release", "trains"), [("0.4", False), ("0.5", True)])
-def test_a_loss_for_plain_tuples_works_and_a_stored_run_keeps_its_graph(release, trains):
-    overrides = [*list_overrides("Lookup", "tuple_loss"), f"release={release}", "conversion_check=warn"]
-    graph = build(validate(compose(overrides))).problem.model.converted.module.train_graph
-    assert ("table" in graph["inputs"].values()) == trains
 
 
 def test_a_generator_without_a_seed_is_noticed():

@@ -9,7 +9,6 @@ import pytest
 from distopt.datasets.language.chat import Chat
 from distopt.datasets.transforms.tokenizer import Tokenizer
 from distopt.errors import DataError
-from distopt.schema.run import RELEASE
 from distopt.trained.text_inputs import prompts
 from tests.pytorch import tiny
 from tests.pytorch.chats import PROMPT, TURNS, loaded, said, shown, written
@@ -64,7 +63,6 @@ def test_calls_with_different_arguments_are_the_same_in_every_file_format():
     first, *others = (loaded(file, WITH_CALLS) for file in write_all_formats(records))
     for data in others:
         np.testing.assert_equal(data.train, first.train)
-    assert "null" in shown(loaded("rows.parquet", WITH_CALLS, release="0.4"))
 
 
 def test_an_empty_list_is_no_call():
@@ -87,7 +85,6 @@ def test_records_whose_calls_are_not_written_are_left_out(template, later):
         assert "tool_calls of an answer in record 6; such records are left out (5 of 6 remain)" in data.warnings[0]
     with pytest.raises(DataError, match="does not write all of the tool_calls"):
         loaded(written([record] * 5), template)
-    assert "tool_calls" in loaded("rows.jsonl", template, release="0.4").warnings[0]
 
 
 @pytest.mark.parametrize(
@@ -110,7 +107,6 @@ def test_reasoning_is_learnt_although_the_generation_prompt_skips_it():
     template = TURNS.replace(CONTENT, "({{ m.thinking }})" + CONTENT).replace("[a]", "[a]()")
     file = written([{"messages": [*said("q"), said("q", "r")[1] | {"thinking": "why"}]}] * 5)
     assert shown(loaded(file, template)).endswith("[a]({why)r<end>}")
-    assert shown(loaded(file, template, release="0.4")).endswith("[a](why){r<end>}")
 
 
 def test_a_call_is_found_if_it_replaces_the_content_and_earlier_turns_change():
@@ -126,7 +122,6 @@ def test_the_token_that_opens_the_next_turn_ends_an_answer():
     data = loaded(file, template)
     assert shown(data) == "<end>q[a]{r<end>}s[a]{t<end>}"
     assert not data.warnings
-    assert shown(loaded(file, template, release="0.4")) == "<end>q[a]{r}<end>s[a]{t}"
     assert "no token that ends a turn" in loaded(file, template.replace("<end>", "[u]")).warnings[0]
 
 
@@ -136,7 +131,6 @@ def test_nan_is_a_missing_value():
         data = loaded(file)
         assert shown(data) == "[u]q<end>[a]{r<end>}"
         assert "no answer in record 6" in data.warnings[0]
-    assert "q\n\nnan" in shown(loaded("rows.jsonl", release="0.4"))
 
 
 def test_unused_fields_are_listed():
@@ -152,12 +146,11 @@ def test_long_prompts_are_left_out_unless_no_record_remains():
         loaded(written(long), context=16)
 
 
-@pytest.mark.parametrize(("release", "expected"), [(RELEASE, 'look{"a": 1}'), ("0.4", 'look{"a":1}')])
-def test_a_prompt_has_its_calls_as_in_training(release, expected):
+def test_a_prompt_has_its_calls_as_in_training():
     tokenizer = Tokenizer("tiny", None, tiny.tokenizer().backend_tokenizer.to_str(), tiny.VOCABULARY, 200, 0)
-    chat = Chat(tokenizer, WITH_CALLS.replace("| tojson", ""), release)
+    chat = Chat(tokenizer, WITH_CALLS.replace("| tojson", ""))
     (tokens,) = prompts(make_record([make_call('{"a":1}')], *said("s")), chat, 200)
-    assert expected in tiny.tokenizer().decode(tokens)
+    assert 'look{"a": 1}' in tiny.tokenizer().decode(tokens)
 
 
 def test_a_call_ends_with_the_token_that_opens_a_tools_turn():

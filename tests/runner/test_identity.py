@@ -7,7 +7,6 @@ import shutil
 import sys
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from types import SimpleNamespace
 from typing import NamedTuple
 
 import numpy as np
@@ -23,8 +22,7 @@ from distopt.analysis.goal import Goal
 from distopt.analysis.tuning.record import Record, workload_of
 from distopt.analysis.tuning.result import TuningResult
 from distopt.cli import main
-from distopt.config import combine, compose, contents, fingerprint, located, validate
-from distopt.config.identity import compute_former_fingerprint
+from distopt.config import combine, compose, contents, located, validate
 from distopt.errors import ResultsError
 from distopt.records import LOSS
 from distopt.runner.kept import ActiveRun
@@ -37,6 +35,7 @@ from distopt.search.tune import build_workloads
 from distopt.search.tuning.contenders import build_contenders
 from distopt.search.tuning.trials import Trials
 from distopt.system.files.untrusted import read_mapping
+from tests.compat.snapshots import date_back
 
 TASK = """\
 from pathlib import Path
@@ -297,17 +296,6 @@ def test_a_named_run_is_not_continued_by_edited_code_or_other_weights(move):
     assert main(["replay", str(folder)]) == 0, "with the copy of its code"
 
 
-def test_a_run_with_the_fingerprint_of_an_earlier_release_resumes_after_a_move(move, monkeypatch):
-    config = validate(compose(TABLE.split()))
-    assert fingerprint(config) != compute_former_fingerprint(config)
-    with monkeypatch.context() as patch:
-        patch.setattr("distopt.config.fingerprint", compute_former_fingerprint)
-        folder = interrupt(f"{TABLE} name=long")
-    move()
-    resumed = distopt.run(TABLE, "name=long")
-    assert (resumed.folder.name, resumed.info["resumed"][0]["update"]) == (folder.name, 2)
-
-
 def test_of_several_files_with_the_name_only_one_with_the_content_is_taken(move):
     config = located(validate(compose(TABLE.split())))
     recorded = contents(config)
@@ -317,17 +305,14 @@ def test_of_several_files_with_the_name_only_one_with_the_content_is_taken(move)
     assert relocate(config, Path("results/run"), recorded)["dataset"]["file"] == str(Path("rows.csv").absolute())
 
 
-def test_a_journal_has_a_study_for_each_version_and_keeps_that_of_an_earlier_release(move, monkeypatch):
+def test_a_journal_has_a_study_for_each_version(move):
     def open_studies(storage):
         (contender,) = build_contenders(Overrides.parse(TABLE))
         Trials(contender, storage, "tpe", "goal")
         return len(storage.get_all_studies())
 
-    current, former = optuna.storages.InMemoryStorage(), optuna.storages.InMemoryStorage()
-    with monkeypatch.context() as patch:
-        patch.setattr("distopt.search.tuning.trials.plugins", SimpleNamespace(named=lambda config: {}))
-        open_studies(former)
-    assert (open_studies(current), open_studies(former)) == (1, 1)
+    current = optuna.storages.InMemoryStorage()
+    assert open_studies(current) == 1
     move()
     assert open_studies(current) == 1
     Version(gain=0.5).write()
@@ -342,3 +327,13 @@ def test_a_moved_teacher_teaches_with_the_code_that_it_had(move):
     Path("teacher.py").write_text(source.replace("tanh", "relu"))
     move()
     np.testing.assert_equal(distopt.run(TABLE, "teacher=results/teacher").params, before)
+
+
+def test_a_run_of_an_earlier_release_resumes_after_a_move_whatever_its_fingerprint(move, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr("distopt.config.fingerprint", lambda config: "0123456789abcdef")
+        folder = interrupt(f"{TABLE} name=long")
+    date_back(folder, "0.4")
+    move()
+    resumed = distopt.run(TABLE, "name=long", trust_code=True)
+    assert (resumed.folder.name, resumed.info["resumed"][0]["update"]) == (folder.name, 2)

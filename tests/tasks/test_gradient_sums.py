@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from jax.extend.core import primitives
 
-from distopt.tasks.gradient_sums import widen_all_sums, widen_reductions
+from distopt.tasks.gradient_sums import widen_all_sums
 from distopt.tasks.rewriting import contains
 
 USES = 300  # in bfloat16, ones add up to 256
@@ -93,10 +93,6 @@ def test_each_use_counts(name):
     exactly = {"xla_allow_excess_precision": False}  # else XLA may skip roundings that a GPU's kernels make
     found = jax.jit(differentiate(LOOPS[name], widen_all_sums), compiler_options=exactly)(jnp.ones(2), ONES)
     np.testing.assert_array_equal(found, [USES, USES])
-
-
-def test_the_former_sums_stop_growing():
-    np.testing.assert_array_equal(differentiate(scanned, widen_reductions)(jnp.ones(2), ONES), [256, 256])
 
 
 def recur(weight, xs):

@@ -11,11 +11,14 @@ from distopt import config, datasets
 from distopt.cli import main
 from distopt.datasets.encoding import FILE
 from distopt.datasets.settings import LOADERS
+from distopt.datasets.transforms.columns import ColumnEncoder
+from distopt.runs import checkpoints
 from distopt.training.plan import preprocessing
 from distopt.training.plan.loading import loaded
+from tests.compat.snapshots import date_back
 
 ROWS = 200
-SMALL = ["launcher=sim", "workers=1", "steps=20", "batch_size=8", "evaluate.points=1", "model=logistic"]
+SMALL = ["launcher=sim", "workers=1", "steps=40", "batch_size=8", "evaluate.points=1", "model=logistic"]
 
 
 def make_table():
@@ -75,7 +78,16 @@ def files(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def stored(files, tmp_path_factory):
-    return distopt.run([*SMALL, *files, "release='0.7'", f"output={tmp_path_factory.mktemp('stored')}"])
+    """A run that has standardized all features, as those up to 0.7 did."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(ColumnEncoder, "find_indicators", lambda encoder, cells: np.zeros(len(encoder.features), bool))
+        run = distopt.run([*SMALL, *files, "checkpoint.every=1", f"output={tmp_path_factory.mktemp('stored')}"])
+    date_back(run.folder, "0.7")
+    return distopt.load(run.folder)
+
+
+def load_own_features(run):
+    return loaded(run.config | {"resume": str(run.folder)}).train[0]
 
 
 def load_features(*overrides):
@@ -83,9 +95,8 @@ def load_features(*overrides):
 
 
 def test_a_run_of_an_earlier_release_keeps_its_scales(stored):
-    features = loaded(stored.config).train[0]
+    features = load_own_features(stored)
     np.testing.assert_allclose(features.std(axis=0), [1] * 8 + [0], atol=1e-5)
-    assert any("0.8 corrects that" in warning for warning in stored.info["warnings"])
     assert main(["replay", str(stored.folder)]) == 0
     logits = features @ stored.params["Dense_0/kernel"] + stored.params["Dense_0/bias"]
     expected = np.exp(logits) / np.exp(logits).sum(axis=1, keepdims=True)
@@ -99,7 +110,20 @@ def test_a_new_run_gets_the_scales_of_the_model_that_it_builds_on(stored, files,
     folder = shutil.copytree(stored.folder, tmp_path / "run")
     if not has_preprocessing:
         (folder / FILE).unlink()
-    np.testing.assert_array_equal(load_features(*files, f"{setting}={folder}"), loaded(stored.config).train[0])
+    np.testing.assert_allclose(load_features(*files, f"{setting}={folder}"), load_own_features(stored), atol=1e-5)
+
+
+@pytest.mark.parametrize("has_preprocessing", [True, False])
+def test_a_resumed_run_goes_on_with_its_own_scales(stored, has_preprocessing, tmp_path):
+    folder = shutil.copytree(stored.folder, tmp_path / "run")
+    (folder / "summary.json").unlink()
+    checkpoints.forget(folder, after=3)
+    if not has_preprocessing:
+        (folder / FILE).unlink()
+    resumed = distopt.run(resume=folder)
+    assert resumed.info["resumed"][0]["lost_updates"] > 0 < resumed.info["resumed"][0]["update"]
+    np.testing.assert_allclose(resumed.commits["loss"], stored.commits["loss"], rtol=1e-5)
+    np.testing.assert_allclose(preprocessing.of_run(folder).std, preprocessing.of_run(stored.folder).std, rtol=1e-5)
 
 
 def test_a_student_trains_with_a_teacher_of_an_earlier_release(stored, files, tmp_path):

@@ -204,7 +204,6 @@ def test_what_a_later_file_proves_or_a_setting_says_holds(on_disk):
     ambiguous = make_customers(".")[:6]
     assert read_incomes(ambiguous) == read_incomes(ambiguous.assign(unused="0.5")) == [1500, 2501]
     as_decimals = pytest.approx([1.5, 2.501])
-    assert read_incomes(ambiguous, release="0.9") == as_decimals
     assert read_incomes(ambiguous[["income", "label"]].rename(columns={"income": "unrelated"})) == as_decimals
     settings["decimal"] = "."
     assert read_incomes(ambiguous) == as_decimals
@@ -239,7 +238,6 @@ def test_every_spelling_of_a_category_counts_beside_the_others():
     expected = np.eye(3)[[0, 0, 0, 1]]
     np.testing.assert_array_equal(data.validation[0], expected)
     assert_same_features(data, export_source(data)[0], later, expected)
-    assert datasets.load(settings, release="0.9").validation[0][:, 0].tolist() == [1, 0, 0, 0]
 
 
 def test_categories_that_arrive_as_numbers_warn():
@@ -307,7 +305,6 @@ def test_later_images_get_the_size_and_the_channels_of_the_first(mode):
     settings = {"name": "images", "file": "later", "validation_file": "later"}
     assert_same_pixels(data, metadata, paths, datasets.load(settings, source=source).train[0])
     assert datasets.load(settings | {"size": 3}, source=source).shape == (3, 3, 3)
-    assert datasets.load(settings, source=source, release="0.9").shape == (9, 14, 1)
 
 
 def test_a_run_that_stored_no_decoder_predicts_and_exports_with_its_shape():

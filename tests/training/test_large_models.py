@@ -39,7 +39,6 @@ def test_evaluations_take_at_most_a_fifth_and_all_optimizers_get_the_same_sample
 
 def test_small_models_and_runs_without_the_bound_evaluate_everything():
     assert built("steps=20").evaluation_bounds is None
-    assert built(*GPT, "steps=20", "release='0.10'").evaluation_bounds is None
     assert built(*LARGE, "steps=20", "evaluate.share=null").evaluation_bounds is None
 
 

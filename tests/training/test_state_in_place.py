@@ -114,12 +114,11 @@ def test_an_update_of_many_commits_takes_few_arguments(tmp_path, monkeypatch, op
     words = f"{TASK} model.noise=0.1 workers=160 optimizer={optimizer} optimizer.window=2 launcher.width=1"
     bundled = distopt.run(words, "cluster=heterogeneous", output=tmp_path)
     assert len(jax.tree.leaves(bundles.bundle([np.ones(3)] * 1000))) == 16
-    listed = distopt.run(words, "cluster=heterogeneous release=0.10", output=tmp_path)
+    monkeypatch.setattr(bundles, "LONG", 160)
+    listed = distopt.run(words, "cluster=heterogeneous", output=tmp_path)
     np.testing.assert_array_equal(bundled.params["x"], listed.params["x"])
     np.testing.assert_array_equal(bundled.commits["distance"], listed.commits["distance"])
     pd.testing.assert_frame_equal(bundled.commits, listed.commits, rtol=1e-5, atol=0)
-    monkeypatch.setattr(bundles, "LONG", 160)
-    assert distopt.run(words, "cluster=heterogeneous", output=tmp_path).commits.equals(listed.commits)
 
 
 @pytest.mark.parametrize("engine", ENGINES)

@@ -51,7 +51,7 @@ class Trace(TorchFunctionMode):
             only one chunk too, and the line.
     """
 
-    def __init__(self, aliases: Aliases | None) -> None:
+    def __init__(self, aliases: Aliases) -> None:
         self._aliases = aliases
         self.sizes: list[Any] = []
         self.chunks: list[tuple[Any, str]] = []
@@ -84,8 +84,7 @@ class Trace(TorchFunctionMode):
             yield
 
     def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
-        if self._aliases:
-            args, kwargs = self._aliases.replace((args, kwargs))
+        args, kwargs = self._aliases.replace((args, kwargs))
         name, line, before = getattr(func, "__name__", ""), lines.current(), len(self._guards)
         self._detached = not args[0] if name == "_set_grad_enabled" else self._detached and not torch.is_grad_enabled()
         in_place = name == "__setitem__" or (name.endswith("_") and not name.endswith("__"))

@@ -1,7 +1,7 @@
 """The clients that a simulation draws as it goes, for engines that ask for them before their commits are due."""
 
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from distopt.cluster import Update
 
@@ -9,10 +9,11 @@ from distopt.cluster import Update
 class DrawnClients:
     """The updates of a run, which are read ahead as far as a question needs."""
 
-    def __init__(self, order: Iterable[Update], workers: int) -> None:
+    def __init__(self, order: Iterable[Update], earlier_commits: Sequence[int]) -> None:
+        """`earlier_commits` are those of each worker before the order begins."""
         self._order = iter(order)
         self._unread: deque[Update] = deque()
-        self._clients: list[list[int | None]] = [[] for _ in range(workers)]
+        self._clients: list[list[int | None]] = [[None] * count for count in earlier_commits]
         self._suspended: set[int] = set()
 
     def __iter__(self) -> Iterator[Update]:

@@ -127,7 +127,7 @@ def _of_model(spec: RunSpec, task: Task, optimizer: DistributedOptimizer) -> lis
 
 
 def _differences(inputs: Inputs, task: Task) -> list[str]:
-    """Return how a module would train unlike in PyTorch. A stored run has passed the check of its own release."""
+    """Return how a module would train unlike in PyTorch."""
     if not (task.converted and inputs.requires_exact_conversion):
         return []
     remedy = "keep such state in a buffer, a tensor or a number" if task.eager else "set adapter.execution=auto"

@@ -77,7 +77,7 @@ class Admission:
         self.active, self.late, self.held, self._gone = (
             set(saved[name]) for name in ("active", "late", "held", "gone")
         )
-        self._suspended = set(saved.get("suspended", ()))
+        self._suspended = set(saved["suspended"])
         self._pending = {group: [] for group in self._group}
         self._left = Counter(self._group[k] for k in self.active)
         self._at = Counter(self._applied[k] for k in self.active)

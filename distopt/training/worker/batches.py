@@ -1,7 +1,7 @@
 """Which steps a worker takes and on which samples: a function of (seed, worker, step) alone."""
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 import jax
@@ -64,14 +64,14 @@ class Itinerary:
             return (self._cohorts.rounds - self._windows) * self._experiment.budget.window
         return self.budget - self.step
 
-    def save(self) -> list[int]:
+    def save(self) -> dict[str, Any]:
         """Return the place in the budget for `load`."""
-        return [self.step, self._windows, self.last, *self.progress]
+        return {"step": self.step, "windows": self._windows, "last": self.last, "progress": self.progress._asdict()}
 
-    def load(self, saved: Sequence[int]) -> None:
+    def load(self, saved: Mapping[str, Any]) -> None:
         """Restore what `save` returned."""
-        self.step, self._windows, self.last, *counts = saved
-        self.progress = Progress(*counts)
+        self.step, self._windows, self.last = saved["step"], saved["windows"], saved["last"]
+        self.progress = Progress(**saved["progress"])
 
     @property
     def ahead(self) -> int:

@@ -18,7 +18,6 @@ from distopt.training.building import build
         ("epochs=1500 optimizer.window=500", 1, True),
         ("epochs=null stop.seconds=5", 1, True),
         ("launcher.width=16", 1, True),
-        ("release=0.5", 1, True),
     ],
 )
 def test_only_work_that_repays_compiling_is_vectorized(overrides, runs, is_vectorized):

@@ -10,7 +10,6 @@ import numpy as np
 import optax
 import pytest
 
-from distopt import optimizers
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.optimizers.aeasgd import aeasgd
@@ -24,6 +23,7 @@ from distopt.testing import train
 from distopt.training.server.server import Server
 from tests.marks import repetition
 from tests.optimizers.compression.tools import METHODS, NOTHING, flat
+from tests.optimizers.exchanges import build_rules
 from tests.optimizers.tools import array, delivery
 from tests.small import UNEVEN, experiment
 
@@ -172,7 +172,7 @@ def test_no_compression_is_the_optimizer_itself() -> None:
 )
 def test_known_bounds_warn(settings: dict[str, Any], word: str | None) -> None:
     config = {"optimizer": {"name": "agn", "window": 10}, "compression": settings}
-    found = optimizers.from_config(config, None).warnings(4, 10)  # type: ignore[arg-type]
+    found = build_rules(config, None).warnings(4, 10)  # type: ignore[arg-type]
     assert ([word in warning for warning in found] == [True]) if word else not found
 
 
@@ -191,7 +191,7 @@ def test_known_bounds_warn(settings: dict[str, Any], word: str | None) -> None:
 def test_error_feedback_with_dropped_commits_warns(rule: dict[str, Any], feedback: bool, warned: bool) -> None:
     compression = {"name": "int8", "error_feedback": feedback}
     config = {"optimizer": {**rule, "window": 1}, "compression": compression, "workers": 4}
-    found = optimizers.from_config(config, optax.sgd(0.1)).warnings(4, 1)
+    found = build_rules(config, optax.sgd(0.1)).warnings(4, 1)
     assert sum("drops late commits" in warning for warning in found) == warned
 
 

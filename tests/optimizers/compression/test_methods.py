@@ -27,7 +27,7 @@ def matrix(values: Any) -> Params:
 def test_yaml_has_the_settings_of_the_factory(name: str) -> None:
     settings: Any = OmegaConf.to_container(config.compose([f"compression={name}"])["compression"], resolve=True)
     module = __import__(f"distopt.optimizers.compression.{name}", fromlist=[name])
-    taken = set(inspect.signature(getattr(module, name)).parameters) - {"release"}  # which is the run's
+    taken = set(inspect.signature(getattr(module, name)).parameters)
     assert set(settings) == taken | {"name", "error_feedback"}
     assert isinstance(build(settings), Compressor)
 

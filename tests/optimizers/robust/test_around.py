@@ -9,7 +9,6 @@ import numpy as np
 import optax
 import pytest
 
-from distopt import optimizers
 from distopt.config import choices, compose, validate
 from distopt.errors import ConfigError
 from distopt.optimizers import robust
@@ -18,6 +17,7 @@ from distopt.testing import train
 from distopt.training.checks import properties
 from distopt.training.plan.experiment import Experiment
 from tests.marks import repetition
+from tests.optimizers.exchanges import build_rules
 from tests.small import blobs, experiment
 
 DILOCO = {"learning_rate": 0.7, "momentum": 0.5}
@@ -154,7 +154,7 @@ def test_a_rule_that_needs_each_message_takes_no_fold() -> None:
         square = jax.tree.map(lambda m: m**2, commits.message)
         return averaging.server.update(commits._replace(message=square), state, center)
 
-    averaging = optimizers.from_config(validate(compose("optimizer=averaging")), optax.identity())
+    averaging = build_rules(validate(compose("optimizer=averaging")), optax.identity())
     chosen = experiment("averaging", workers=4)
     assert properties.apart(chosen.with_method(optimizer=averaging)) is None
     odd = averaging._replace(server=averaging.server._replace(update=spread))

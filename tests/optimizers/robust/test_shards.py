@@ -4,7 +4,6 @@ from functools import cache
 
 import numpy as np
 import pytest
-from distopt.compat import corrections
 
 from distopt.config import compose, validate
 from distopt.datasets.partition import partition
@@ -49,20 +48,12 @@ def test_attackers_change_neither_the_steps_nor_their_prediction():
 
 @pytest.mark.parametrize(
     "overrides",
-    ["attack=sign_flip attack.attackers=0", "attack=sign_flip attack.attackers=10", f"{ATTACK} release='0.4'"],
+    ["attack=sign_flip attack.attackers=0", "attack=sign_flip attack.attackers=10"],
 )
-def test_without_attackers_or_honest_workers_and_in_old_runs_all_share(overrides):
+def test_without_attackers_or_honest_workers_all_share(overrides):
     assert [shard.tolist() for shard in build(overrides).problem.shards] == [
         shard.tolist() for shard in build("").problem.shards
     ]
-
-
-def test_the_correction_concerns_only_runs_whose_shards_change():
-    def is_concerned(overrides):
-        return corrections.HONEST_SHARDS in corrections.list_missing(configure(f"release='0.4' {overrides}"))
-
-    assert is_concerned(ATTACK)
-    assert not any(map(is_concerned, ["", "attack=noise attack.attackers=0", f"{ATTACK} dataset.partition=shared"]))
 
 
 def test_only_honest_clients_are_evaluated():

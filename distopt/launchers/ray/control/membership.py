@@ -244,7 +244,7 @@ class Members:
 
     def load(self, saved: Mapping[str, Any]) -> None:
         """Restore what `save` returned. The budget may have grown since, which extends each worker's last range."""
-        former_limits = saved.get("budget", self._step_limits)  # which releases up to 0.4 did not save
+        former_limits = saved["budget"]
 
         def extend(step_range: StepRange, is_last: bool) -> StepRange:
             if is_last and step_range.steps:

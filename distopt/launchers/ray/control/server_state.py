@@ -37,7 +37,7 @@ def restore_state(backend: Backend, state: Checkpoint) -> None:
     journal.update_time_s = state.time_s
     journal.samples = numbers["samples"]
     journal.exchanges = numbers["exchanges"]
-    journal.checkpoint_s = numbers.get("checkpoint_s", 0.0)  # which releases up to 0.8 did not save
+    journal.checkpoint_s = numbers["checkpoint_s"]
     journal.cadence.resume(state.update, state.time_s, state.update)
 
 

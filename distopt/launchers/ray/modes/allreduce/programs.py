@@ -24,19 +24,18 @@ def gathered_leaves(message: Message, *, every: bool) -> Any:
     return jax.tree.map(lambda leaf: every or not jnp.issubdtype(leaf.dtype, jnp.floating), message)
 
 
-def total(told: tuple[Message, jax.Array], gathered: Any, bucket_bytes: int = BUCKET_BYTES) -> Message:
+def total(told: tuple[Message, jax.Array], gathered: Any) -> Message:
     """Return the sum of the messages of all processes; gathered leaves come from each, along a new leading axis.
 
     Args:
         told: this process's message, and whether it counts, 1 or 0.
         gathered: see `gathered_leaves`.
-        bucket_bytes: see `fill_buckets`.
     """
     message, counts = told
     leaves, structure = jax.tree.flatten(message)
     is_gathered = jax.tree.leaves(gathered)
     results: dict[int, jax.Array] = {}
-    for bucket in fill_buckets(leaves, is_gathered, bucket_bytes):
+    for bucket in fill_buckets(leaves, is_gathered, BUCKET_BYTES):
         own = [leaves[i] for i in bucket]
         combined = _gather_bucket(own) if is_gathered[bucket[0]] else _sum_bucket(own, counts)
         results.update(zip(bucket, combined, strict=True))

@@ -70,9 +70,15 @@ def _irreducible(experiment: Experiment) -> str | None:
     return why and f"{why}, or"
 
 
+def _select_inner_rules(experiment: Experiment) -> DistributedOptimizer:
+    """Return the rules without the weights that commits carry, which every exchange mode passes on."""
+    rules = experiment.method.optimizer
+    return rules.visits.rules if rules.visits and not experiment.spec.recipe.clients.are_sampled else rules
+
+
 def apart(experiment: Experiment) -> str | None:
     """Return why a server must see the commits of a barrier one by one, and the way out; None if it need not."""
-    rules, q = experiment.method.optimizer, experiment.workers
+    rules, q = _select_inner_rules(experiment), experiment.workers
     if rules.worker.pull:
         return "its workers fetch the center before each commit, and no server has it; choose another optimizer"
     if isinstance(rules.worker.steps.until, WhenFree):
@@ -160,7 +166,7 @@ def inseparable(experiment: Experiment) -> str | None:
         return f"{plugins.short(name)} compresses its messages as a whole, and shards take {' or '.join(SHARDABLE)}"
     if experiment.spec.recipe.is_compressed:
         experiment = experiment.with_settings({"compression": {"name": "none"}})
-    rules = experiment.method.optimizer
+    rules = _select_inner_rules(experiment)
     if rules.worker.pull:
         return "its workers fetch the center before each commit, which only one server can answer"
     if isinstance(rules.worker.steps.until, WhenFree):
@@ -172,7 +178,8 @@ def inseparable(experiment: Experiment) -> str | None:
     if rules.worker.sends == "periodic":
         return "its messages have parts that are sent only in some rounds, and cannot be sharded"
     layout = shapes(experiment)
-    message = layout.message.rule if rules.carried else layout.message
+    message = layout.message.rule if experiment.method.optimizer.visits else layout.message
+    message = message.rule if rules.carried else message
     if not all(_alike(tree, layout.params) for tree in (message, layout.reply)):
         return "its messages lack the structure of the parameters, so they cannot be sharded"
     declared = rules.server.elementwise

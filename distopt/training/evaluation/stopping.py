@@ -22,7 +22,7 @@ class StopPolicy:
     """
 
     def __init__(self, criteria: StopCriteria, goals: Sequence[Goal] = (), shared_steps: int | None = None) -> None:
-        self._shared_steps = shared_steps
+        self.shared_steps = shared_steps
         self.max_updates = criteria.updates
         self.max_seconds = criteria.seconds
         self.goals = goals
@@ -36,7 +36,7 @@ class StopPolicy:
             return Stop.at_setting("stop.updates", self.max_updates, "reached")
         if self.max_seconds is not None and time_s >= self.max_seconds:
             return Stop.at_setting("stop.seconds", self.max_seconds, "reached")
-        if self._shared_steps is not None and used_steps >= self._shared_steps:
+        if self.shared_steps is not None and used_steps >= self.shared_steps:
             return DONE
         return None
 

@@ -66,7 +66,7 @@ class Ledger(Server):
         self.state = ()
         self.admission = Admission(self.optimizer.synchrony, workers)
         self.applied = [0] * workers
-        self.progress = NO_PROGRESS  # and stays so: gossip has no global count
+        self.progress = NO_PROGRESS  # only meetings count it: rounds have equal limits
         self.known_progress = [NO_PROGRESS] * workers
         self.pending: dict[int, Delivery] = {}  # commits whose workers wait for their turn
         self.refused: set[int] = set()
@@ -270,6 +270,7 @@ class MeetingLedger(Ledger):
         worker, delivery = self.pending.popitem()
         self.applied[worker] = delivery.sequence
         verdict = self.admission.commit(worker, delivery.sequence >= self.ends[worker], delivery.partner)
+        self.progress = self.known_progress[worker] = self.progress.add_update({worker: delivery.steps})
         heard = self.peering.heard(self.version, [worker], delivery.partner)
         return self._effect([delivery], list(verdict.staleness), heard, [])
 

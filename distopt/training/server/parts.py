@@ -12,12 +12,13 @@ from distopt.optimizers.compression.sharding import ShardCodes
 from distopt.optimizers.parts.carried import Sent
 from distopt.rules import Evaluated
 from distopt.rules.parts import Part, cut_leaves, divide, join_leaves
+from distopt.training.pipeline.visits import Visit
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import Shapes
 
 __all__ = ["ENVELOPES", "Part", "cut", "divide", "join", "part_of", "view_from_shard"]
 
-ENVELOPES = (Sent, Told, Keyed)  # of a commit; every shard gets their fields besides `rule`
+ENVELOPES = (Sent, Told, Keyed, Visit)  # of a commit; every shard gets their fields besides `rule`
 
 
 def cut(tree: Any, part: Part) -> Any:
@@ -40,7 +41,8 @@ def join(pieces: Sequence[Any], like: Any) -> Any:
 
 def part_of(layout: Shapes, part: Part) -> Shapes:
     """Return the shapes of what one server of several gets and sends."""
-    return Shapes(*(jax.eval_shape(lambda tree: cut(tree, part), tree) for tree in layout))
+    trees = layout.params, layout.message, layout.reply, layout.center
+    return Shapes(*(jax.eval_shape(lambda tree: cut(tree, part), tree) for tree in trees))
 
 
 def view_from_shard(experiment: Experiment) -> Experiment:

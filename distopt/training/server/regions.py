@@ -10,6 +10,7 @@ from distopt.errors import ResultsError
 from distopt.records import WIDE, Row
 from distopt.rules import Above, DistributedOptimizer, Evaluated, Params, Reply, State, Window
 from distopt.training.pipeline.trial import trial_commit
+from distopt.training.schedule.progress import Progress
 from distopt.training.server.messages import Applied, Delivery, Diverged
 from distopt.training.server.server import Server
 from distopt.training.server.trips import Trip, Trips
@@ -174,6 +175,16 @@ class Regions:
     def result(self) -> Params | Evaluated:
         """Return what is evaluated and kept: that of the server above."""
         return self._above.result
+
+    @property
+    def progress(self) -> Progress:
+        """Return the updates and the local steps of all regions."""
+        return Progress(self.version, sum(server.progress.used_steps for server in self._servers))
+
+    @property
+    def known_progress(self) -> dict[int, Progress]:
+        """Return for each worker the progress of its own region at its last commit or pull."""
+        return {worker: region.server.known_progress[worker] for worker, region in self._of.items()}
 
     @property
     def pending(self) -> dict[int, Delivery]:

@@ -117,10 +117,9 @@ def _follow_trace(recorded: "Run") -> dict[str, Any]:
     over = {"devices_per_worker": recorded.config["launcher"].get("devices_per_worker", 1)}
     launcher = {"name": "replay", "trace": str(recorded.folder.resolve()), **over}
     # The trace ends where the run ended, so the criteria that ended it need not be evaluated. But the number of
-    # updates decides the length of schedules; where regions have servers there may be a few more than asked for.
-    stop = dict.fromkeys(("updates", "seconds", "accuracy", "loss", "metric", "target"))
-    if "region" not in recorded.commits:
-        stop["updates"] = (recorded.config.get("stop") or {}).get("updates")
+    # updates decides the length of schedules.
+    stop = dict.fromkeys(("seconds", "accuracy", "loss", "metric", "target"))
+    stop["updates"] = (recorded.config.get("stop") or {}).get("updates")
     evaluate = {**recorded.config.get("evaluate", {}), "points": 1, "every": None}
     return {"launcher": launcher, "stop": stop, "evaluate": evaluate}
 

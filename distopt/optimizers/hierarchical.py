@@ -6,6 +6,7 @@
 
 yʳ is the center of region r, which has nᵣ workers and a server of its own; θ̃ that of the server above, which is what
 is evaluated. So workers wait for those of their region after every window, and for everybody after K windows.
+Unequal shards count by their samples at both levels.
 
 Family: hierarchical.
 Use: Groups of workers with fast links inside a group, and slow links between groups.
@@ -36,10 +37,10 @@ def hierarchical(*, regions: int, period: int, workers: int) -> DistributedOptim
 
     def update(commits: Commits, state: State, center: Params) -> Update:
         del center
-        share = members[commits.worker]
+        share = members[commits.worker] if commits.share is None else commits.share
         return Update(weighted_sum(share / jnp.sum(share), commits.message), state)
 
     above = DistributedOptimizer(
-        PARAMETERS, ServerRule(stateless, update).declare(mean_only=False, elementwise=True), BARRIER
+        PARAMETERS, ServerRule(stateless, update).declare(mean_only=False, elementwise=True), BARRIER, weighs=True
     )
     return in_regions(averaging(), above, regions=regions, period=period, waits=True)

@@ -9,11 +9,12 @@ Source: H. B. McMahan et al., "Communication-Efficient Learning of Deep Networks
 """
 
 import math
+from collections.abc import Sequence
 
 import jax
 import jax.numpy as jnp
 
-from distopt.rules import Commits, DistributedOptimizer, Params, Planned, State, Update
+from distopt.rules import Above, Commits, DistributedOptimizer, Params, Planned, State, Update
 from distopt.trees import norms
 
 ROUND_BASED = "choose fedavg, fedadam, scaffold or another optimizer with a barrier"
@@ -25,9 +26,17 @@ def participants(share: float, clients: int) -> int:
 
 
 def federated(
-    optimizer: DistributedOptimizer, clients: int, share: float, epochs: float | None, *, is_weighted: bool
+    optimizer: DistributedOptimizer,
+    clients: int,
+    share: float,
+    epochs: float | None,
+    *,
+    is_weighted: bool,
+    region_shares: Sequence[float] = (),
 ) -> DistributedOptimizer:
     """Return the optimizer for the settings of the group `clients`; with their defaults the optimizer itself.
+
+    `region_shares` are the weights of regions, if it has any and they are known.
 
     Raises:
         ValueError: a share that selects nobody, or an optimizer that a setting does not suit.
@@ -36,7 +45,12 @@ def federated(
         optimizer = _in_epochs(optimizer, epochs)
     if share < 1:
         optimizer = _sampled(optimizer, share, clients)
-    return _weighted(optimizer) if is_weighted else optimizer
+    if not is_weighted:
+        return optimizer
+    optimizer = _weighted(optimizer)
+    if optimizer.above and region_shares:
+        return optimizer._replace(above=_weigh_regions(optimizer.above, region_shares))
+    return optimizer
 
 
 def allow_missed_rounds(optimizer: DistributedOptimizer, clients: int) -> DistributedOptimizer:
@@ -55,13 +69,13 @@ def allow_missed_rounds(optimizer: DistributedOptimizer, clients: int) -> Distri
 
 def unweighable(optimizer: DistributedOptimizer) -> str | None:
     """Return why commits cannot be weighted by samples; None if they can."""
-    if optimizer.synchrony.quorum == 1 or optimizer.peers or optimizer.above:
+    if optimizer.synchrony.quorum == 1 or optimizer.peers:
         return "it has no rounds in which a server averages commits"
     if optimizer.worker.steps.passes:
         return "its workers take portions of all data, and have no samples of their own"
     if not (optimizer.weighs or optimizer.server.mean_only):
         return "its update is not declared to be one of the mean of its commits"
-    return None
+    return unweighable(optimizer.above.rules) if optimizer.above else None
 
 
 def _in_epochs(optimizer: DistributedOptimizer, epochs: float) -> DistributedOptimizer:
@@ -127,3 +141,15 @@ def _weighted(optimizer: DistributedOptimizer) -> DistributedOptimizer:
         return result._replace(norm=norms(commits.message))
 
     return optimizer._replace(server=server.around(server.init, update))
+
+
+def _weigh_regions(above: Above, shares: Sequence[float]) -> Above:
+    """Return the global rules with a weight for the commits of each region."""
+    rules = _weighted(above.rules)
+    server = rules.server
+
+    def update(commits: Commits, state: State, center: Params) -> Update:
+        share = jnp.asarray(shares, jnp.float32).at[commits.worker].get(mode="clip")
+        return server.update(commits._replace(share=share), state, center)
+
+    return above._replace(rules=rules._replace(server=server.around(server.init, update)))

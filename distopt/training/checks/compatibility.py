@@ -87,7 +87,7 @@ def _require_stateless_clients(whole: Experiment) -> None:
 def _check_ends(experiment: Experiment) -> None:
     """Raise ConfigError if the graph that is left does not suit the optimizer once some workers are done."""
     peering, peers = experiment.method.peering, experiment.method.optimizer.peers
-    if peering is None or peers is None:
+    if peering is None or peers is None or experiment.budget.is_shared:
         return
     windows = experiment.budget.windows
     last = min(experiment.spec.limits.stop.updates or math.inf, max(windows))

@@ -12,6 +12,7 @@ class Inputs(NamedTuple):
     model: Choice
     dataset: DataSpec[Any]
     attackers_borrow_samples: bool  # they get no part of the partition
+    weighs_unequal_shards: bool  # by their samples, wherever an update is the mean of a round
     is_resident: bool | None  # the device keeps all training samples; None: by their size
     batch_size: int
     micro_batch_size: int | None  # None: gradients are not accumulated

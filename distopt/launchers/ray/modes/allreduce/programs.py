@@ -10,6 +10,7 @@ import numpy as np
 from distopt.launchers.ray.transport.collective import AXIS
 from distopt.optimizers.parts.carried import Sent
 from distopt.rules import Commits, DistributedOptimizer, Message, Params, State, Update
+from distopt.training.pipeline.visits import Visit
 from distopt.training.server.update import Folded, fold
 from distopt.trees import tree_bytes
 
@@ -18,20 +19,25 @@ PADDED_TO = 4  # elements of a gathered array, so that dtypes such as int4 fill 
 
 
 def gathered_leaves(message: Message, *, every: bool) -> Any:
-    """Return for each leaf of a message whether it is all-gathered: `every` one, or statistics and what is no float."""
-    if isinstance(message, Sent):
-        return Sent(gathered_leaves(message.rule, every=every), *gathered_leaves(tuple(message[1:]), every=True))
+    """Return for each leaf of a message whether it is all-gathered: `every` one, or all but the rule's floats."""
+    if isinstance(message, Sent | Visit):
+        envelope = gathered_leaves(tuple(message[1:]), every=True)
+        return type(message)(gathered_leaves(message.rule, every=every), *envelope)
     return jax.tree.map(lambda leaf: every or not jnp.issubdtype(leaf.dtype, jnp.floating), message)
 
 
 def total(told: tuple[Message, jax.Array], gathered: Any) -> Message:
     """Return the sum of the messages of all processes; gathered leaves come from each, along a new leading axis.
 
+    The sum is a weighted one if messages carry the shares of their clients.
+
     Args:
         told: this process's message, and whether it counts, 1 or 0.
         gathered: see `gathered_leaves`.
     """
     message, counts = told
+    if isinstance(message, Visit):
+        message = _scale_summed(message, gathered, message.client.share)
     leaves, structure = jax.tree.flatten(message)
     is_gathered = jax.tree.leaves(gathered)
     results: dict[int, jax.Array] = {}
@@ -40,6 +46,13 @@ def total(told: tuple[Message, jax.Array], gathered: Any) -> Message:
         combined = _gather_bucket(own) if is_gathered[bucket[0]] else _sum_bucket(own, counts)
         results.update(zip(bucket, combined, strict=True))
     return jax.tree.unflatten(structure, [results[i] for i in range(len(leaves))])
+
+
+def _scale_summed(message: Message, gathered: Any, factor: jax.Array) -> Message:
+    def scale(leaf: jax.Array, is_gathered: bool) -> jax.Array:
+        return leaf if is_gathered else (leaf * factor).astype(leaf.dtype)
+
+    return jax.tree.map(scale, message, gathered)
 
 
 def _sum_bucket(leaves: Sequence[jax.Array], counts: jax.Array) -> list[jax.Array]:
@@ -110,6 +123,8 @@ def apply_summed(
     The rule needs no more than the mean of summed leaves, so the first commit may be all of the sum, and the others 0.
     """
     q = len(who)
+    if isinstance(summed, Visit):  # the rule applies the first commit's weight again
+        summed = _scale_summed(summed, gathered, 1 / summed.client.share[who[0]])
 
     def stack(leaf: jax.Array, whole: bool) -> jax.Array:
         return leaf[who] if whole else jnp.pad(leaf[None], ((0, q - 1), *[(0, 0)] * leaf.ndim))

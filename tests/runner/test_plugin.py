@@ -4,11 +4,15 @@ import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
+from functools import partial
+from types import SimpleNamespace
 
 import psutil
 import pytest
+import submitit
 
 import distopt
+from distopt.cli import main
 from distopt.config import combine
 from distopt.errors import ConfigError
 from distopt.runner import plugin
@@ -42,6 +46,33 @@ def test_a_launcher_that_cannot_start_is_one_line(tmp_path):
     assert told.returncode == 1
     assert "hydra/launcher: no job has a result" in told.stderr
     assert "Traceback" not in told.stderr
+
+
+def test_a_job_without_a_result_costs_only_its_own_run(tmp_path, monkeypatch, capsys):
+    """The first job dies before its run, and the second one after it. Each runs only once it is awaited."""
+
+    def submit(executor, launcher, *arguments):
+        jobs = [submitit.Job(tmp_path, str(number)) for number in range(3)]
+        for job, given in zip(jobs, zip(*arguments, strict=True), strict=True):
+            job.call = partial(launcher, *given)
+        return jobs
+
+    def await_results(job):
+        if job.job_id != "0":
+            result = job.call()
+        if job.job_id == "2":
+            return [result]
+        for path in tmp_path.glob(".sweeps/*/*.end.json"):
+            path.unlink()
+        raise submitit.core.utils.UncompletedJobError("killed")
+
+    monkeypatch.setattr(submitit.AutoExecutor, "map_array", submit)
+    monkeypatch.setattr(submitit.Job, "results", await_results)
+    monkeypatch.setattr(submitit, "JobEnvironment", lambda: SimpleNamespace(job_id="0"))
+    monkeypatch.setattr("hydra.core.utils.configure_log", lambda *_: None)
+    monkeypatch.setattr(plugin.process, "set_up", lambda: None)
+    assert main(["run", "-m", *TASK, "seed=0,1,2", "hydra/launcher=submitit_local", f"output={tmp_path}"]) == 1
+    assert "3 runs: 1 failed, 2 stopped" in capsys.readouterr().out
 
 
 def test_a_tuning_does_not_ignore_a_launcher():

@@ -49,6 +49,7 @@ KINDS = {
     "averaged": Kind(Effect.OBJECTS, names_methods=True),
     "target": Kind(Effect.INFORMS, names_methods=True),
     "presets": Kind(Effect.VOIDS, names_methods=True),
+    "releases": Kind(Effect.INFORMS),
     "step_time": Kind(Effect.INFORMS),
     "sharing": Kind(Effect.INFORMS),
     "unequal": Kind(Effect.VOIDS),

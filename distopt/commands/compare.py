@@ -13,12 +13,13 @@ from distopt.system.files.generated import GeneratedFile
 from distopt.system.terminal import printable, say
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Sequence
 
     import pandas as pd
 
     from distopt.analysis.comparison.grouping import Group
     from distopt.report.comparison.compare import Comparison
+    from distopt.report.labels import Names
 
 HELP = "compare runs: convergence, efficiency, staleness and cost of each configuration in a table"
 
@@ -153,14 +154,14 @@ def _text(found: "Comparison", args: argparse.Namespace) -> str:
     renamed = {key: labels[name] for name, key in keys.items() if name in labels}
     if args.table != "configurations":
         empty = [column for column in ("group", "grid") if column in rows and not any(rows[column])]
-        shown = _shown(rows, "optimizer", [name for name in rows.columns if name not in empty], args.columns, labels)
+        shown = _shown(rows, "optimizer", [name for name in rows.columns if name not in empty], args.columns, names)
         metrics = ", ".join(dict.fromkeys(found.rows["metric"]))
         named = {"best": f"best\n{metrics}", "score": f"score on\n{metrics}"} if args.format == "latex" else {}
         return titled(args.format, ABOUT[args.table], shown, HEADINGS | named | renamed)
     parts, tables = [], []
     for group, rows in _spell_settings(found).tables:
-        shown = _shown(rows, "configuration", _choose_columns(group, rows, args), args.columns, labels)
-        headings = HEADINGS | (_explicit(rows, labels) if args.format == "latex" else {}) | renamed
+        shown = _shown(rows, "configuration", _choose_columns(group, rows, args), args.columns, names)
+        headings = HEADINGS | (_explicit(rows, names) if args.format == "latex" else {}) | renamed
         width = None if args.all or args.columns else WIDTH
         legend = explain_table(group, rows, shown, names)
         parts.append(titled(args.format, legend, mark_fallbacks(rows, shown), headings, width))
@@ -198,7 +199,7 @@ def _choose_columns(group: "Group", rows: "pd.DataFrame", args: argparse.Namespa
 
 
 def _shown(
-    rows: "pd.DataFrame", first: str, usual: "Sequence[str]", asked: str | None, labels: "Mapping[str, str]"
+    rows: "pd.DataFrame", first: str, usual: "Sequence[str]", asked: str | None, titles: "Names"
 ) -> "pd.DataFrame":
     """Return the columns that were asked for, or the usual ones, with their intervals and the user's labels."""
     from distopt.report.labels import relabel
@@ -209,10 +210,10 @@ def _shown(
         known = ", ".join(name for name in rows.columns if not name.endswith(ENDS))
         raise ResultsError(f"--columns {unknown[0]}: no such column; there are {known}")
     columns = dict.fromkeys(name + end for name in names for end in ("", *ENDS) if name + end in rows)
-    return rows.assign(**{first: [relabel(label, labels) for label in rows[first]]})[list(columns)]
+    return rows.assign(**{first: [relabel(label, titles) for label in rows[first]]})[list(columns)]
 
 
-def _explicit(rows: "pd.DataFrame", labels: "Mapping[str, str]") -> dict[str, str]:
+def _explicit(rows: "pd.DataFrame", titles: "Names") -> dict[str, str]:
     """Return headers that name metric, target and reference, as the lines above a LaTeX table are only comments."""
     from distopt.analysis.comparison.reference import join_references
     from distopt.report.labels import relabel
@@ -224,7 +225,7 @@ def _explicit(rows: "pd.DataFrame", labels: "Mapping[str, str]") -> dict[str, st
         headers["time_to_hold_s"] = f"time (s) to hold\n{metric} {target:.15g}"
         headers["updates_to_target"] = f"updates to\n{metric} {target:.15g}"
     if references := [*dict.fromkeys(rows["reference"].dropna())]:
-        against = f"vs. {relabel(join_references(references), labels)}"
+        against = f"vs. {relabel(join_references(references, titles.known), titles)}"
         names = {"te_target": "TE (target)", "te_area": "TE (area)", "se_target": "SE", "difference": f"Δ {metric}"}
         headers |= {column: f"{name}\n{against}" for column, name in names.items()}
     return headers

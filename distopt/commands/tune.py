@@ -62,11 +62,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--format", choices=("table", "csv", "markdown", "latex", "json"), default="table", help="default: table"
     )
-    add_study_arguments(parser)
-
-
-def add_study_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare the options that need a study."""
     parser.add_argument("--cost", action="store_true", help="only validate the study and count its runs")
     parser.add_argument(
         "--any-code", action="store_true", help="keep a study's workloads that another version of distopt finished"

@@ -72,7 +72,7 @@ def run_study(
         if reported:
             on_result(list(reported))
 
-    carry_out(plan_agenda(study, any_code=any_code), console, report, any_code=any_code)
+    carry_out(plan_agenda(study), console, report, any_code=any_code)
     return reported
 
 

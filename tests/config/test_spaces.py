@@ -44,7 +44,6 @@ def test_every_file_declares_a_space_around_its_defaults(path: Path) -> None:
     [
         ("", {"window": "tag(log,interval(1,50))", "gamma": "tag(log,interval(1e-7,1.0))"}),
         ("tune: {window: [5, 10], gamma: null}", {"window": "choice(5,10)"}),
-        ("# @tune window=interval(2,4)", {"window": "interval(2,4)"}),
     ],
 )
 def test_a_file_inherits_spaces_and_its_runs_do_not_have_them(tmp_path, own, expected):

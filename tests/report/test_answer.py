@@ -51,7 +51,7 @@ def test_a_sweep_of_five_methods_on_two_workloads_fits_one_screen(tmp_path):
 def test_caveats_are_merged_ordered_and_counted(tmp_path):
     times = {"adag": 10, "agn": 20, "diloco": 70}
     of_both = [Finding("failed", "agn", "9 of 10 trials failed"), Finding("edge", "adag", "x=1")]
-    of_wan = [Finding("edge", "agn", "y=2"), Finding("unstable", "agn", "it diverged; lower the learning rate, or")]
+    of_wan = [Finding("edge", "agn", "y=2"), Finding("unstable", "agn", "it diverged")]
     records = [make_record(tmp_path, "lan", times, findings=of_both)]
     records.append(make_record(tmp_path, "wan", times, findings=of_both + of_wan))
     result = TuningResult(tmp_path, records)

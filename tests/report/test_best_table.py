@@ -150,7 +150,7 @@ def test_the_usual_latex_table_has_uniform_decimals_and_whole_updates():
 
 
 def test_a_tuning_has_its_own_numbers_and_settings(capsys):
-    folder = Path(__file__).parents[1] / "compat" / "releases" / "78ea888" / "tuning"
+    folder = Path(__file__).parents[1] / "compat" / "searches" / "0.4" / "tuning"
     (stored,) = pd.read_csv(folder / "table.csv").fillna({"setting": ""}).to_dict("records")
     document = json.loads(print_best(folder, capsys, "--format", "json"))
     (row,) = document["rows"]

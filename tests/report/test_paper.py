@@ -8,6 +8,7 @@ import numpy as np
 import pytest
 
 from distopt.analysis.comparison.grouping import group
+from distopt.analysis.labels import Label
 from distopt.cli import main
 from distopt.report.figures.curves import convergence_figure
 from distopt.report.figures.options import Options, using
@@ -33,9 +34,10 @@ def configurations(runs):
 
 def test_labels_replace_whole_words_once():
     labels = {"diloco": "agn", "agn": "AGN", "agn workers=4": "ours", "workers=8": "(n = 8)"}
-    texts = ("diloco workers=8", "async_diloco", "agn workers=4", "agn workers=40", "agn (yours)")
+    texts = [Label("diloco", {"workers": "8"}), "async_diloco"]
+    texts += [Label("agn", {"workers": "4"}), Label("agn", {"workers": "40"}), Label("agn", remark=" (yours)")]
     wanted = ["agn (n = 8)", "async_diloco", "ours", "AGN workers=40", "AGN (yours)"]
-    assert [relabel(text, labels) for text in texts] == wanted
+    assert [relabel(text, Names(labels)) for text in texts] == wanted
 
 
 def test_the_error_axis_is_logarithmic_in_one_minus_accuracy(configurations):

@@ -12,6 +12,7 @@ from omegaconf import OmegaConf
 import distopt
 from distopt.analysis.comparison.experiment import caption, describe_experiment, describe_group, describe_settings
 from distopt.analysis.comparison.sources import gather
+from distopt.analysis.labels import Label
 from distopt.analysis.tuning.record import Record, read_request
 from distopt.analysis.tuning.result import TuningResult
 from distopt.config import compose, validate
@@ -57,7 +58,7 @@ def test_no_first_figure_or_best_table_has_a_packaged_choice_as_key_and_value(tm
     figure = next(iter(distopt.plot(tmp_path, names=None if key == PARTITION else "overview").values()))
     texts = [text.get_text() for text in figure.findobj(lambda artist: hasattr(artist, "get_text"))]
     assert not re.search(rf"\b{group.rpartition('.')[2]}=", " ".join([table, *texts]))
-    titles = [Names().name_heading(f"{group}={choice}") for choice in choices]
+    titles = [Names().name_heading(Label("", {group: choice})) for choice in choices]
     assert len(set(titles)) == len(choices)
 
 
@@ -140,7 +141,7 @@ def test_a_caption_names_nothing_that_had_no_effect(tmp_path):
     assert not [phrase for phrase in alone if re.search("8|IID|window|epoch", phrase)]
     beside = describe(tmp_path, f"optimizer=sequential {shared}", shared)
     names = choose_names(compare_runs(gather([tmp_path])).groups)
-    assert [names.name_line(f"{name} workers=8") for name in ("sequential", "agn")] == [
+    assert [names.name_line(Label(name, {"workers": "8"})) for name in ("sequential", "agn")] == [
         "Sequential SGD",
         "AGN, 8 workers",
     ]
@@ -216,7 +217,7 @@ def test_versions_of_a_file_are_told_apart_by_as_few_folders_as_possible(tmp_pat
 
 @pytest.mark.parametrize(("workload", "title"), [({"optimizer.window": "2"}, ""), ({}, ", window 2")])
 def test_a_row_of_a_study_omits_a_setting_that_all_share(tmp_path, workload, title):
-    searches = [search("agn", 0.9), search("local_sgd optimizer.window=2", 0.8)]
+    searches = [search("agn", 0.9), search(Label("local_sgd", {"optimizer.window": "2"}), 0.8)]
     record = Record(tmp_path, {"workers": "4", "launcher.name": "sim", **workload}, FINAL, searches)
     names = choose_names(compare_runs(gather([TuningResult(tmp_path, [record])])).groups)
     assert names.name_contender(searches[1].label) == f"Local SGD{title}"

@@ -82,8 +82,8 @@ class Searched(NamedTuple):
     attempts: Sequence[Attempt]
     results: Sequence[Result]
     release: str = RELEASE  # that made it
-    inputs: Mapping[str, str] = {}  # see `Entry.inputs`; format 1 lacks them
-    has_small_commits: bool = False  # whether they have clearly fewer bytes than the model; formats up to 2 lack it
+    inputs: Mapping[str, str] = {}  # see `Entry.inputs`
+    has_small_commits: bool = False  # whether they have clearly fewer bytes than the model
     # The rest is not stored.
     method: Overrides = NO_OVERRIDES  # as it was asked for
     has_other_inner: bool = False  # whether it was trained with an inner optimizer that the baselines lack

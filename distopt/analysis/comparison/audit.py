@@ -5,8 +5,9 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from distopt.analysis.budgets import is_undertrained, suggest_longer_sweep
+from distopt.analysis.comparison.contenders import RELEASE
 from distopt.analysis.comparison.contention import warn_of_sharing
-from distopt.analysis.comparison.grouping import Group, describe_unequal, settings
+from distopt.analysis.comparison.grouping import Group, describe_unequal, rank_values, settings
 from distopt.analysis.comparison.presets import warn_of_group
 from distopt.analysis.comparison.untuned import list_untuned
 from distopt.analysis.findings import Finding
@@ -55,6 +56,14 @@ def audit_group(group: Group) -> Iterator[Finding]:
     has_winner, lines = stored_audit(group.runs) or (True, [])  # of final runs that were taken out of an old tuning
     if not has_winner:
         yield Finding("audit", None, "; ".join(["the audit of their tuning names no winner", *lines]))
+
+
+def audit_releases(runs: Sequence[Run]) -> Iterator[Finding]:
+    """Yield a finding if several releases have made the runs."""
+    releases = sorted({run.config[RELEASE] for run in runs}, key=lambda release: rank_values({RELEASE: release}))
+    if len(releases) > 1:
+        fact = f"the runs are of several releases ({listed(releases)})"
+        yield Finding("releases", None, f"{fact}; the changelog says which results have changed between them")
 
 
 def audit_clock(runs: Sequence[Run]) -> Iterator[Finding]:

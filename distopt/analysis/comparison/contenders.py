@@ -15,6 +15,7 @@ Settings = Mapping[str, str]
 OPTIMIZER = "optimizer.name"
 LEARNING_RATE = "local.learning_rate"
 CODE = "code"  # the version of distopt and of the user's files, where a comparison has several
+RELEASE = "release"  # of distopt; it is text, although it looks like a number
 #: the groups that make up a method. An attack belongs to the workload: no sweep is won by choosing none.
 METHOD_GROUPS = tuple(group for group in TUNED if group != "attack")
 CHOICES = tuple(f"{group}.name" for group in METHOD_GROUPS)
@@ -26,25 +27,25 @@ def label_contenders(contenders: Sequence[Overrides]) -> list[Label]:
     labels = []
     for choices in contenders:
         distinct = choices.filter(lambda key: key == "optimizer" or key not in shared)
-        text = " ".join(argument.removeprefix("optimizer=") for argument in distinct.to_args())
-        labels.append(Label(choices.get("optimizer", ""), distinct.without("optimizer"), text=text))
+        labels.append(Label.from_overrides(distinct))
     return labels
 
 
 def is_method_setting(key: str) -> bool:
     """Return whether a setting belongs to the method, and not to the workload."""
-    return key == CODE or key.partition(".")[0] in METHOD_GROUPS
+    return key in (CODE, RELEASE) or key.partition(".")[0] in METHOD_GROUPS
 
 
 def name_contenders(configurations: Sequence[Settings]) -> list[Label]:
     """Return the contender of each configuration, given its settings.
 
-    A choice is not named if it follows from the optimizer, as that of a preset does.
+    A choice is not named if it follows from the optimizer, as that of a preset does. Each release of an optimizer is a
+    contender of its own.
     """
     optimizers = {settings[OPTIMIZER] for settings in configurations}
     swept = [
         key
-        for key in CHOICES
+        for key in (*CHOICES, RELEASE)
         if len({(settings[OPTIMIZER], settings.get(key)) for settings in configurations}) > len(optimizers)
     ]
     contenders = []

@@ -3,7 +3,7 @@
 import math
 from collections.abc import Iterator, Mapping, Sequence
 
-from distopt.analysis.comparison.contenders import is_method_setting
+from distopt.analysis.comparison.contenders import RELEASE, is_method_setting
 from distopt.analysis.comparison.grouping import Configuration, natural_key, settings
 from distopt.analysis.findings import EDGE, Finding
 from distopt.analysis.standings import Standings
@@ -29,7 +29,7 @@ def _is_on_edge(key: str, value: str, grid: Sequence[Mapping[str, str]]) -> bool
     """Return whether a number is an end of its grid. Nothing lies below 0, nor below a count of 1."""
     numbers = {number for each in grid if math.isfinite(number := natural_key(each.get(key, ""))[0])}
     best, _ = natural_key(value)
-    if len(numbers) < 2:
+    if key == RELEASE or len(numbers) < 2:
         return False
     is_count = all(number.is_integer() for number in numbers)
     return best == max(numbers) or (best == min(numbers) and best != 0 and not (is_count and best == 1))

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import cache
 
+from distopt.analysis.comparison.contenders import RELEASE
 from distopt.analysis.comparison.contention import describe_sharing
 from distopt.analysis.comparison.grouping import (
     EXECUTION,
@@ -33,7 +34,7 @@ MODELS = {"center": GLOBAL_MODEL, "workers' mean": "the average of the workers' 
 #: named even at their defaults, in this order
 ALWAYS = ("dataset.name", PARTITION, "model.name", "workers", CLUSTER, INNER, "batch_size", WINDOW, *BUDGETS)
 #: beginnings of the keys that a caption gives in other words, or that a run records without being told
-IMPLIED = ("clock", "optimizer.name", "launcher.name", "held_out", FACTORY, EXECUTION)
+IMPLIED = ("clock", "optimizer.name", "launcher.name", "held_out", FACTORY, EXECUTION, RELEASE)
 #: beginnings of the keys that concern several workers only
 DISTRIBUTION = (
     *("workers", WINDOW, PARTITION, "dataset.alpha", "budget"),

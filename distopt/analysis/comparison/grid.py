@@ -7,7 +7,7 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
-from distopt.analysis.comparison.contenders import is_method_setting
+from distopt.analysis.comparison.contenders import RELEASE, is_method_setting
 from distopt.analysis.comparison.grouping import (
     Configuration,
     Group,
@@ -31,7 +31,7 @@ class Grid(NamedTuple):
     """Configurations of one optimizer that differ only in its numeric hyperparameters."""
 
     optimizer: str
-    name: str  # the settings in which it differs from the optimizer's other grids
+    name: Label  # the settings in which it differs from the optimizer's other grids
     rows: pd.DataFrame  # of the comparison, with each one's hyperparameters in words as `tuned`
     values: pd.DataFrame  # a column for each hyperparameter that varies, by its key; NaN where it is null or infinite
 
@@ -197,7 +197,7 @@ def grids(group: Group, rows: pd.DataFrame) -> Iterator[Grid]:
 
 def _is_hyperparameter(key: str, value: str) -> bool:
     """Return whether a setting is a number that belongs to the method, and not to the workload."""
-    if not is_method_setting(key):
+    if key == RELEASE or not is_method_setting(key):
         return False
     try:
         float(value)

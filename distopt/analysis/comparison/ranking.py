@@ -2,7 +2,14 @@
 
 from collections.abc import Iterable, Sequence
 
-from distopt.analysis.comparison.audit import audit_budget, audit_clock, audit_group, audit_updates, audit_workload
+from distopt.analysis.comparison.audit import (
+    audit_budget,
+    audit_clock,
+    audit_group,
+    audit_releases,
+    audit_updates,
+    audit_workload,
+)
 from distopt.analysis.comparison.contests import Methods, name_methods, name_workload_rivals, pool_sweeps, rank_sweep
 from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.comparison.tuned import rank_tuning
@@ -20,7 +27,7 @@ def rank_groups(groups: Sequence[Group], goals: Sequence[Goal]) -> Ranking:
     asked = [(group, goal) for group, goal in zip(groups, goals, strict=True) if not group.tuning]
     pools = pool_sweeps(asked, methods)
     workloads = [standings for group, goal in pools for standings in _rank_and_audit(group, goal, methods)]
-    shared_findings = []
+    shared_findings = list(audit_releases([run for group in groups for run in group.runs]))
     if len(pool_sweeps([(group, goal._replace(target=None)) for group, goal in asked], methods)) < len(pools):
         shared_findings.append(Finding("targets", None, "each row has its own target; to rank them, set target=VALUE"))
     for group, goal in zip(groups, goals, strict=True):

@@ -5,10 +5,9 @@ from typing import Any
 
 import pandas as pd
 
-from distopt.analysis.comparison.contenders import OPTIMIZER
+from distopt.analysis.comparison.contenders import OPTIMIZER, RELEASE
 from distopt.analysis.comparison.grouping import Group, differing, find_unequal, with_names
 from distopt.errors import ResultsError, listed
-from distopt.schema import VERSION_KEYS
 
 
 def list_row_settings(groups: Sequence[Group]) -> list[dict[str, str]]:
@@ -47,7 +46,7 @@ def tabulate_settings(groups: Sequence[Group]) -> dict[str, Any]:
     for key, values in read_varied_settings(groups).items():
         texts = pd.Series(values, dtype=object)
         numbers = pd.to_numeric(texts, errors="coerce")
-        columns[name_setting(key)] = numbers if numbers.count() == texts.count() and key not in VERSION_KEYS else texts
+        columns[name_setting(key)] = numbers if numbers.count() == texts.count() and key != RELEASE else texts
     return columns
 
 

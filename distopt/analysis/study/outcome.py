@@ -1,5 +1,6 @@
 """The tables that a study stores: every optimizer on every workload, over all of them, and in pairs."""
 
+import json
 from itertools import combinations
 from typing import Any, NamedTuple
 
@@ -9,6 +10,7 @@ import pandas as pd
 from distopt.analysis.comparison.grid import Profiles, profiles
 from distopt.analysis.evidence import BySeed, Finals, subtract_paired
 from distopt.analysis.findings import Finding
+from distopt.analysis.labels import find_label
 from distopt.analysis.standings import Place
 from distopt.analysis.study.clusters import Workloads, tabulate_tiers
 from distopt.analysis.study.workload import StudiedWorkload
@@ -101,6 +103,7 @@ def _tabulate_place(workload: StudiedWorkload, place: Place, reference: str) -> 
         "special_case": in_words(record.special.get(place.name, {}), record.repetitions),
         **slowdown,
         **time.columns(name_cost_column(goal)),
+        "label": json.dumps(find_label(place.name).to_json()),
     }
 
 

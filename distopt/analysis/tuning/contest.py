@@ -8,6 +8,7 @@ import numpy as np
 from distopt.analysis.evidence import INSTANT_S, LUCK, Finals, Times
 from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
+from distopt.analysis.labels import Label
 from distopt.analysis.standings import Entry, Measure, Selection, Standings, rank
 from distopt.analysis.tuning.audit import audit_evidence
 from distopt.analysis.tuning.tuned import Tuned, by_label
@@ -68,7 +69,7 @@ def _enter_contender(searches: Sequence[Tuned], goal: Goal, special: SpecialCase
     finals = [score for search in searches for score in search.final]
     reported = [score for search in searches for score in search.reported]
     selection = Selection(
-        setting=NO_SETTING if median.chosen is None else str(median.chosen),
+        setting=NO_SETTING if median.chosen is None else Label("", median.chosen, text=str(median.chosen)),
         keys=tuple(median.chosen or ()),
         tried=len(median.trials),
         searches=len(searches),

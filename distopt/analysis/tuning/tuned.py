@@ -5,6 +5,7 @@ from pathlib import PurePath
 from typing import Any, NamedTuple
 
 from distopt.analysis.goal import Goal, Score
+from distopt.analysis.labels import Known
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
 
 SEARCHES = 1_000_000  # offset of the seeds of each repetition
@@ -71,10 +72,11 @@ class Tuned(NamedTuple):
         return self.portable._replace(final=final)
 
     @classmethod
-    def from_json(cls, stored: list[Any]) -> "Tuned":
-        """Return the search that JSON has turned into lists."""
+    def from_json(cls, stored: list[Any], labels: Known) -> "Tuned":
+        """Return the search that JSON has turned into lists, and its label into one of the texts of `labels`."""
         found = cls(*stored)
         return found._replace(
+            label=labels[found.label],
             trials=tuple(Trial(Overrides.parse(setting), _scores(scores)) for setting, scores in found.trials),
             chosen=None if found.chosen is None else Overrides.parse(found.chosen),
             default=_scores(found.default),

@@ -74,6 +74,7 @@ def _select_findings(standings: Standings) -> Iterator[Finding]:
 
 def _use_titles(words: str, standings: Standings, names: Names) -> str:
     labels = sorted((place.name for place in standings.places), key=len, reverse=True)
+    names = names.add_labels(labels)
     pattern = "|".join([*(rf"(?<!\S){re.escape(label)}(?![\w=])" for label in labels), _KEY.pattern])
     return re.sub(pattern, lambda key: names.name_in_sentence(key[0]), words)
 

@@ -34,7 +34,7 @@ def explain_table(group: Group, rows: pd.DataFrame, shown: pd.DataFrame, names: 
             group.name,
             describe_group(group, names.name_in_sentence),
             *tuning.legend,
-            *_explain_ratios(rows, shown),
+            *_explain_ratios(group, rows, shown),
         ]
         lines += list_statements(list(rank_tuning(group, tuning.goal)), names)
     else:
@@ -46,7 +46,7 @@ def _explain_sweep(group: Group, rows: pd.DataFrame, shown: pd.DataFrame) -> lis
     holding = f"time to hold: the first t from which the target holds until {HOLD:g} t, unless the run then explodes"
     return [
         group.name,
-        "; ".join([_describe_target(rows), *_explain_ratios(rows, shown)]),
+        "; ".join([_describe_target(rows), *_explain_ratios(group, rows, shown)]),
         "; ".join(_explain_statistics(shown)),
         holding if HELD in shown else "",
         f"{FELL_BACK} fell back after it first reached the target" if _find_fallbacks(rows, shown).any() else "",
@@ -64,11 +64,11 @@ def _find_fallbacks(rows: pd.DataFrame, shown: pd.DataFrame) -> "pd.Series[bool]
     return (rows[HELD] > rows["time_to_target_s"]) & bool(shown.columns.isin(NEED_TARGET).any())
 
 
-def name_reference(rows: pd.DataFrame) -> str:
+def name_reference(group: Group, rows: pd.DataFrame) -> str:
     """Return what the ratios of rows are relative to."""
     references = [*dict.fromkeys(rows["reference"].dropna())]
     if len(references) > 1:
-        return f"over {join_references(references)} on the same workload"
+        return f"over {join_references(references, group.known_labels)} on the same workload"
     return f"over {references[0]}" if references else "not available, there is no reference in this group"
 
 
@@ -79,7 +79,7 @@ def _describe_target(rows: pd.DataFrame) -> str:
     return f"{first['metric']}, target {'<=' if first['better'] == 'lower' else '>='} {first['target']:.15g}"
 
 
-def _explain_ratios(rows: pd.DataFrame, shown: pd.DataFrame) -> list[str]:
+def _explain_ratios(group: Group, rows: pd.DataFrame, shown: pd.DataFrame) -> list[str]:
     terms = []
     if "te_target" in shown:
         terms.append("TE: temporal efficiency (target: by the first crossing)")
@@ -89,7 +89,7 @@ def _explain_ratios(rows: pd.DataFrame, shown: pd.DataFrame) -> list[str]:
         terms.append("SE: statistical efficiency")
     if not terms and ("difference" in shown or "p_value" in shown):
         terms.append("difference: gain")
-    return [f"{', '.join(terms)} {name_reference(rows)}"] if terms else []
+    return [f"{', '.join(terms)} {name_reference(group, rows)}"] if terms else []
 
 
 def _explain_statistics(shown: pd.DataFrame) -> list[str]:

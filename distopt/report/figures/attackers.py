@@ -6,6 +6,7 @@ from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.comparison.varied import list_row_settings
 from distopt.analysis.labels import Label
 from distopt.report.figures.literal import Figure
+from distopt.report.figures.options import knowing
 from distopt.report.figures.over_setting import Panel, draw_over_setting, read_result, select_best
 
 
@@ -26,7 +27,8 @@ def attackers_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     result, points = read_result(rows, "final", group.configurations)
     points = points.assign(x=counts, line=lines, rival=[each.contender for each in group.configurations])
     panels = [
-        Panel(select_best(points[attacks.isin([attack, "none"])]), "Byzantine workers", f"attack={attack}")
+        Panel(select_best(points[attacks.isin([attack, "none"])]), "Byzantine workers", Label("", {"attack": attack}))
         for attack in sorted(set(attacks) - {"none"})
     ]
-    return draw_over_setting(panels, result, group.configurations)
+    with knowing(lines):
+        return draw_over_setting(panels, result, group.configurations)

@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from distopt.analysis.comparison.contenders import OPTIMIZER, name_contenders
+from distopt.analysis.comparison.contenders import OPTIMIZER, RELEASE, name_contenders
 from distopt.analysis.comparison.grouping import Configuration, differing, shortened
 from distopt.analysis.comparison.rows import seed_means
 from distopt.analysis.comparison.varied import list_row_settings, name_setting
@@ -21,12 +21,12 @@ from distopt.report.comparison.compare import Comparison
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import MANY
 from distopt.report.figures.names import tags
+from distopt.report.figures.options import knowing
 from distopt.report.figures.over_setting import Panel, Result, draw_over_setting, read_result, select_best
 from distopt.report.figures.progress import list_logged
 from distopt.report.figures.style import name_axis
 from distopt.report.figures.tuned import named
 from distopt.runs.identity import list_consequences
-from distopt.schema import VERSION_KEYS
 
 
 def plan_over_setting(comparison: Comparison, key: str, quantity: str) -> dict[str, Callable[[], Figure | None]]:
@@ -81,7 +81,8 @@ def _draw(comparison: Comparison, members: Sequence[int], key: str, quantity: st
         methods = contenders if len(set(contenders)) <= MANY else [row[OPTIMIZER] for row in settings]
         points = select_best(points.assign(line=methods, rival=methods))
         notes = ["each point is the best over the other settings"]
-    return draw_over_setting([Panel(points, name_setting(key))], result, configurations, notes)
+    with knowing([*labels, *contenders]):
+        return draw_over_setting([Panel(points, name_setting(key))], result, configurations, notes)
 
 
 def _measure(
@@ -116,7 +117,7 @@ def _place(settings: Sequence[Mapping[str, str]], key: str) -> "pd.Series[Any]":
     texts = pd.Series([row.get(key) for row in settings], dtype=object)
     numbers = pd.to_numeric(texts, errors="coerce")
     finite = numbers.where(np.isfinite(numbers))
-    if numbers.count() == texts.count() and finite.nunique() > 1 and key not in VERSION_KEYS:
+    if numbers.count() == texts.count() and finite.nunique() > 1 and key != RELEASE:
         return finite
     with_nulls = [varied.get(key, row.get(key)) for row, varied in zip(settings, differing(settings), strict=True)]
     return pd.Series(with_nulls, dtype=object)

@@ -12,12 +12,13 @@ from matplotlib.lines import Line2D
 from distopt.analysis.comparison.experiment import GLOBAL_MODEL, describe_evaluated
 from distopt.analysis.comparison.grid import split_by_workload
 from distopt.analysis.comparison.grouping import Configuration, split_name
+from distopt.analysis.labels import find_label
 from distopt.metrics import convergence
 from distopt.metrics.convergence import Array, Curve
 from distopt.records import Metric, split_prefix
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import choose_method_looks, space_markers
-from distopt.report.figures.options import Look, current
+from distopt.report.figures.options import Look, current, knowing
 from distopt.report.figures.progress import LOGGED, format_x_axis, run_curve, select_visible
 from distopt.report.figures.ranges import UNLIMITED, Limits, find_limits, select_stable
 from distopt.report.figures.style import (
@@ -101,14 +102,17 @@ def draw_curves(
     looks = choose_method_looks(configurations)
     notes = [*notes, *_list_absent(workloads, drawn)]
     legend = _legend(drawn, looks, max(shown.values(), key=len))
-    figure, panels = _lay_out(len(shown), len(workloads), [str(entry.get_label()) for entry in legend])
+    labels = [each.label for each in configurations]
+    with knowing(labels):
+        figure, panels = _lay_out(len(shown), len(workloads), [str(entry.get_label()) for entry in legend])
     select_cached = cache(select_range)
     for axes, ((metric, splits), workload) in zip(panels, product(shown.items(), workloads), strict=True):
         peers = tuple(run for each in workload.peers for run in each.runs)
         values = select_cached(peers, metric, (*splits,), x, workload.target, workload.focus)
         workload = workload._replace(members=[each for each in workload.members if each in drawn])
         notes += draw_panel(axes, workload, Panel(metric, splits, x, values, metric == next(iter(shown))), looks)
-    add_legend(figure, legend)
+    with knowing(labels):
+        add_legend(figure, legend)
     repeated = any(len(configuration.finished) > 1 for configuration in configurations)
     add_caption(figure, configurations, " · ".join(["shade: range over seeds"] * repeated + [*dict.fromkeys(notes)]))
     return figure
@@ -190,7 +194,12 @@ def _has_values(runs: Sequence[Run], panels: dict[Metric, list[str]], x: Axis) -
 def _list_absent(workloads: Sequence[Workload], drawn: Sequence[Configuration]) -> list[str]:
     """Return notes on the configurations and contenders that have no line."""
     notes = []
-    labels = [f"{each.label} {title}" for title, members, *_ in workloads for each in members if each not in drawn]
+    labels = [
+        each.label.add_settings(find_label(title))
+        for title, members, *_ in workloads
+        for each in members
+        if each not in drawn
+    ]
     if labels:
         notes.append(f"without values: {', '.join(wrap(label, 200) for label in labels)}")
     configurations = workloads[0].members

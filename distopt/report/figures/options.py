@@ -1,7 +1,7 @@
 """The user's options for figures. Like matplotlib's rcParams, they apply to all figures drawn within a context."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
 from typing import Any, NamedTuple
 
@@ -56,3 +56,8 @@ def using(options: Options) -> Iterator[None]:
         yield
     finally:
         _CURRENT.reset(token)
+
+
+def knowing(labels: Iterable[str]) -> AbstractContextManager[None]:
+    """Return a context in which the texts of labels that a figure has made for itself get their titles too."""
+    return using(current()._replace(names=current().names.add_labels(labels)))

@@ -7,9 +7,11 @@ from matplotlib.ticker import FuncFormatter, NullLocator
 
 from distopt.analysis.comparison.grid import Profiles
 from distopt.analysis.comparison.grouping import Configuration
+from distopt.analysis.labels import find_label
 from distopt.metrics.profiles import MAX_RATIO, profile
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import choose_looks
+from distopt.report.figures.options import knowing
 from distopt.report.figures.style import (
     COLUMN,
     add_caption,
@@ -35,7 +37,10 @@ def profile_figure(found: Profiles, configurations: Sequence[Configuration], cos
     scores = found.table()["score"].to_numpy(float)
     named = sorted(np.argsort(-scores, kind="stable")[:LINES].tolist())
     looks = dict(zip(named, choose_looks([found.optimizers[i] for i in named]), strict=True))
-    for i, (name, score) in enumerate(zip(found.optimizers, scores, strict=True)):
+    labels = [
+        find_label(name).add_remark(f" ({score:.2f})") for name, score in zip(found.optimizers, scores, strict=True)
+    ]
+    for i, label in enumerate(labels):
         if i not in named:
             axes.step(within, shares[:, i], where="post", color="0.85", linewidth=0.8, zorder=1)
             continue
@@ -46,7 +51,7 @@ def profile_figure(found: Profiles, configurations: Sequence[Configuration], cos
             color=looks[i].color,
             marker=looks[i].marker,
             markevery=(i * 9 % 80, 80),
-            label=f"{name} ({score:.2f})",
+            label=label,
         )
     axes.set_xscale("log", base=2)
     axes.set_xticks([1, 1.5, 2, 3, 4])
@@ -57,6 +62,7 @@ def profile_figure(found: Profiles, configurations: Sequence[Configuration], cos
         ylabel="fraction of workloads",
         ylim=(-0.03, 1.03),
     )
-    add_legend(figure, axes.get_legend_handles_labels()[0])
+    with knowing(labels):
+        add_legend(figure, axes.get_legend_handles_labels()[0])
     add_caption(figure, configurations, f"{len(found.costs)} workloads; in brackets: score")
     return figure

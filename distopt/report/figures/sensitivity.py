@@ -5,7 +5,9 @@ import pandas as pd
 from distopt.analysis.comparison.grid import Grid, grids
 from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.comparison.rows import FINAL_ORDER
+from distopt.analysis.labels import Label
 from distopt.report.figures.literal import Figure
+from distopt.report.figures.options import knowing
 from distopt.report.figures.over_setting import Panel, draw_over_setting, read_result, select_best
 
 LINES = 8
@@ -21,9 +23,10 @@ def sensitivity_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     if len(shown) > LINES:
         shown, notes = _select_best_grids(shown), ["only each optimizer's best grid"]
     by_key: dict[str, list[pd.DataFrame]] = {}
-    for grid in shown:
+    labels = [Label(grid.optimizer).add_settings(grid.name) for grid in shown]
+    for grid, label in zip(shown, labels, strict=True):
         result, points = read_result(grid.rows, "final", group.configurations)
-        points = points.assign(line=f"{grid.optimizer} {grid.name}".strip(), rival=grid.rows["contender"].iloc[0])
+        points = points.assign(line=label, rival=grid.rows["contender"].iloc[0])
         for key in map(str, grid.values):
             over_key = points.assign(x=grid.values[key]).dropna(subset="x")
             by_key.setdefault(key, []).append(select_best(over_key))
@@ -32,7 +35,8 @@ def sensitivity_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     if any(len(grid.values.columns) > 1 for grid in shown):
         notes.append("each point is the best over the other settings")
     panels = [Panel(pd.concat(lines), key) for key, lines in by_key.items()]
-    return draw_over_setting(panels, result, group.configurations, notes)
+    with knowing(labels):
+        return draw_over_setting(panels, result, group.configurations, notes)
 
 
 def _select_best_grids(every: list[Grid]) -> list[Grid]:

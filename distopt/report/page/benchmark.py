@@ -30,7 +30,6 @@ def write_benchmark(rows: pd.DataFrame, folder: Path, caption: str) -> dict[str,
 
 def list_panels(rows: pd.DataFrame) -> list[tuple[str, pd.DataFrame]]:
     """Return the title and the rows of a figure's panel for each cluster, workload and target, without one worker."""
-    rows = rows.assign(optimizer=rows["optimizer"].map(benchmark.shorten_label))
     panels = []
     for cluster, on_cluster in rows[rows["optimizer"] != ONE_WORKER_LABEL].groupby("cluster", sort=False):
         for (workload, goal), own in on_cluster.groupby(["workload", "goal"], sort=False):

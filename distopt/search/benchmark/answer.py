@@ -6,7 +6,7 @@ import pandas as pd
 
 from distopt.analysis.benchmark import speedups, verdict
 from distopt.analysis.benchmark.searches import Searched
-from distopt.analysis.labels import Label
+from distopt.analysis.labels import index_labels
 from distopt.analysis.names import tell_apart
 from distopt.cluster.settings import Cluster
 from distopt.config import compose, validate
@@ -31,14 +31,17 @@ def tabulate_answer(
         savings = {target: speedups.compute_step_saving(searches, target) for target in rows["target"].unique()}
         tables.append(rows.assign(workers=searches[0].problem.workers, step_saving=rows["target"].map(savings)))
     rows = pd.concat(tables, ignore_index=True).assign(provisional=provisional)
-    # After the columns of earlier releases.
+    # Programs may rely on the positions of the columns before these.
     appended = ["inner", *verdict.INEQUALITIES, "targets", "command", "standing", "challenger"]
     rows = rows[[*rows.columns.drop(appended), *appended]]
     benchmark = request.benchmark
     variants = {searched.optimizer: benchmark.find_variant(searched.method) for searched in baselines}
     rows = rows.assign(variant=rows["optimizer"].map(variants), benchmark=benchmark.title)
     titles = {searched.optimizer: searched.title for searched in yours if searched.title}
-    return rows.assign(title=rows["optimizer"].map(titles)) if titles else rows
+    if titles:
+        rows = rows.assign(title=rows["optimizer"].map(titles))
+    labels = index_labels(searched.optimizer for searched in (*baselines, *yours))
+    return rows.assign(label=pd.Series([labels[key].to_json() for key in rows["optimizer"]], rows.index))
 
 
 def list_grids(request: Request, baselines: Sequence[Searched]) -> list[verdict.Grid]:
@@ -82,7 +85,5 @@ def _compute_speedups(
 def _label_searches(searches: Sequence[Searched], taken: Sequence[str] = ()) -> list[Searched]:
     """Return searches whose labels are equal only for one method, and are none of the baselines' `taken` ones."""
     labels = tell_apart([(searched.optimizer, searched.method["optimizer"]) for searched in searches])
-    labels = [
-        Label(label.optimizer, label.settings, remark=" (yours)") if label in taken else label for label in labels
-    ]
+    labels = [label.add_remark(" (yours)") if label in taken else label for label in labels]
     return [searched._replace(optimizer=label) for searched, label in zip(searches, labels, strict=True)]

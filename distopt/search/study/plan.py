@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 from zlib import crc32
 
+from distopt.analysis.labels import Label
 from distopt.analysis.names import short_name, short_names
 from distopt.config import request, validate
 from distopt.config.quoting import quoted
@@ -42,10 +43,13 @@ class Study(NamedTuple):
         return {entry: request.parse_request(f"optimizer={entry}") for entry in self.asked.optimizers}
 
     @property
-    def labels(self) -> dict[str, str]:
+    def labels(self) -> dict[str, Label]:
         """What tables call each optimizer."""
-        long_labels = [name_function(entry, method, self.folder) for entry, method in self.methods.items()]
-        return dict(zip(self.asked.optimizers, map(str, short_names(long_labels)), strict=True))
+        long_labels = [
+            name_function(Label.from_overrides(method, entry), method, self.folder)
+            for entry, method in self.methods.items()
+        ]
+        return dict(zip(self.asked.optimizers, short_names(long_labels), strict=True))
 
     def settings(self, name: str) -> Settings:
         """Return what decides the number of runs on a workload."""

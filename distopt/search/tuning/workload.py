@@ -1,4 +1,4 @@
-"""The one description of a search that `tune`, `study` and `advise` share: methods, problem and goal."""
+"""The one description of a search that tunings, studies and advice share: methods, problem and goal."""
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

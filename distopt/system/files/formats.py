@@ -8,7 +8,17 @@ from distopt.errors import ResultsError
 from distopt.system.files.atomic import write_atomically
 from distopt.system.files.untrusted import BROKEN, read_mapping, reason
 
-VERSIONS = {"run": 1, "checkpoint": 3, "cluster": 2, "tuning": 4, "study": 4, "advice": 1, "baseline": 3, "commands": 1}
+VERSIONS = {
+    "run": 1,
+    "checkpoint": 3,
+    "cluster": 2,
+    "tuning": 5,
+    "study": 5,
+    "advice": 1,
+    "baseline": 4,
+    "benchmark": 2,
+    "commands": 1,
+}
 
 
 def require_known(kind: str, version: Any, where: Path | str, key: str = "format") -> None:

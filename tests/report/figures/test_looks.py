@@ -8,6 +8,7 @@ from matplotlib.colors import to_hex
 from matplotlib.lines import Line2D
 
 import distopt
+from distopt.analysis.labels import Label
 from distopt.errors import ResultsError
 from distopt.optimizers.agn import agn
 from distopt.report.figures.looks import choose_looks
@@ -39,9 +40,9 @@ def test_every_packaged_optimizer_has_a_title_that_chooses_it():
 
 
 def test_titles_are_capitalized_unless_they_are_the_users():
-    own = index_titles({"a": "signSGD", "b window=2": "DiLoCo"})
+    own = index_titles({"a": "signSGD", Label("b", {"window": "2"}): "DiLoCo"})
     names = Names({"agn": "averaging"}, own, aliases={"local_sgd": "averaging"})
-    shown = map(names.name_contender, ["a", "b", "agn", "local_sgd window=2"])
+    shown = map(names.name_contender, ["a", "b", "agn", Label("local_sgd", {"window": "2"})])
     assert [*shown] == ["signSGD", "DiLoCo (b)", "averaging", "Local SGD window=2"]
     assert names.name_contender("averaging", in_sentence=True) == "local SGD"
 
@@ -72,7 +73,7 @@ def test_a_contender_has_one_colour_in_all_figures(tmp_path):
 
 def test_looks_do_not_depend_on_the_order_and_all_differ():
     assert choose_looks(["adag", "synchronous"]) == choose_looks(["synchronous", "adag"])[::-1]
-    assert len({look[:2] for look in choose_looks([f"agn window={i}" for i in range(100)])}) == 100
+    assert len({look[:2] for look in choose_looks([Label("agn", {"window": str(i)}) for i in range(100)])}) == 100
 
 
 def test_lines_of_one_colour_do_not_differ_only_by_a_circle_and_a_polygon_that_looks_round():

@@ -6,7 +6,6 @@ from itertools import product
 
 import numpy as np
 import pytest
-from distopt.compat import corrections
 
 import distopt
 from distopt import datasets
@@ -15,6 +14,7 @@ from distopt.analysis.goal import HOLD
 from distopt.report.benchmark import list_tables, read_rows
 from distopt.report.figures.benchmark import draw_speedups
 from distopt.schema.overrides import Overrides
+from distopt.schema.run import RELEASE
 from distopt.search.benchmark import conditions, cost, protocol, schedule
 from distopt.search.benchmark.definition import read_benchmark
 from distopt.search.benchmark.request import read_request
@@ -205,14 +205,9 @@ def test_the_start_of_a_stored_curve_and_its_pace_come_out_again(workload, tmp_p
     assert [pace.steps for pace in paces.values()] == pytest.approx([row[-1] for row in result.paces.values()])
 
 
-def test_a_later_correction_warns_of_the_baselines_that_it_concerns(monkeypatch):
-    request = read_request(["workload=mnist", "searches=2"])
+def test_they_give_no_warning_of_their_release():
+    assert {searched.release for searched in schedule.read_baselines(read_request([]))} != {RELEASE}
     assert schedule.describe_outdated(read_request([])) == []
-    monkeypatch.setattr(corrections, "RELEASES", (*corrections.RELEASES, "next"))
-    correction = corrections.Correction("next", lambda settings: settings["optimizer.name"] == "agn", "it was wrong")
-    monkeypatch.setattr(corrections, "CORRECTIONS", (*corrections.CORRECTIONS, correction))
-    (warning,) = schedule.describe_outdated(request)
-    assert "agn on mnist is of release 0.10, where it was wrong" in warning
 
 
 @pytest.mark.parametrize("method", BENCHMARK.optimizers, ids=str)

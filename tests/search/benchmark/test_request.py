@@ -42,11 +42,9 @@ def test_bad_arguments_get_a_remedy(arguments, message):
         read_request(arguments.split())
 
 
-def test_the_three_searches_of_a_released_command_mean_all_that_are_packaged(bowl, capsys):
-    assert read_request(["searches=3"]).searches == 2
-    assert "searches=3: version 4 has 2 searches" in capsys.readouterr().err
+def test_more_searches_than_the_baselines_have_are_refused():
     with pytest.raises(ConfigError, match=r"searches=3.*have no more"):
-        read_request([str(bowl), "searches=3"])
+        read_request(["searches=3"])
 
 
 def test_each_method_gets_the_settings_that_it_has():

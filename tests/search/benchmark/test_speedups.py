@@ -8,6 +8,7 @@ import pytest
 from distopt.analysis.benchmark import speedups
 from distopt.analysis.benchmark.searches import TRAINED, Attempt
 from distopt.analysis.benchmark.standings import audit_rows
+from distopt.analysis.labels import Label
 from distopt.report.benchmark import describe_legend, list_tables
 from distopt.report.figures.benchmark import draw_speedups
 from distopt.schema.overrides import Overrides
@@ -28,7 +29,8 @@ LOCAL = [
 
 
 def tabulate(searches, target=1.0):
-    return speedups.tabulate_speedups(searches, ["equal"], RATIOS, target)
+    rows = speedups.tabulate_speedups(searches, ["equal"], RATIOS, target)
+    return rows.assign(workers=None, label=[Label(key).to_json() for key in rows["optimizer"]])
 
 
 def test_each_search_takes_its_best_window_and_seeds_are_paired():

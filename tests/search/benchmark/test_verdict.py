@@ -263,6 +263,8 @@ def test_report_shows_verdict_and_tables_also_of_earlier_releases(request_of_toy
     path.write_text(json.dumps([{key: row[key] for key in kept} for row in rows]))
     assert command("report", tmp_path)[0] == 0
     assert "toy, equal: target 1; one worker takes" in (tmp_path / "report.html").read_text()
+    path.write_text(json.dumps([row | {"format": 99} for row in rows]))
+    assert "format=99 is a benchmark format of a newer distopt" in command("report", tmp_path)[2]
     path.write_text(json.dumps([{"optimizer": "sync"}]))
     assert "benchmark.json: cannot be read" in command("report", tmp_path)[2]
 

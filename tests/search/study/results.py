@@ -16,7 +16,7 @@ FAST, WAN = Conditions(8, 0.0, 1.1), Conditions(8, 10.0, 2.0)
 def result(name, where, times, unfit=None):
     """`times` has a time per search of each optimizer."""
     cluster = "fast" if where == FAST else "wan"
-    described = {"min_rounds": 10, "guessed": "", "describe_inner_spaces": lambda _: {}}
+    described = {"min_rounds": 10, "guessed": "", "describe_inner_spaces": dict}
     contenders = [SimpleNamespace(label=label, **described) for label in times]
     settings = Settings(searches=len(next(iter(times.values()))))
     workload = Workload(name, NO_OVERRIDES, contenders, settings, TIME, unfit or {})

@@ -19,8 +19,7 @@ def plan_workload(folder, optimizer, declared_space=None):
 
 
 def explain(before, after, *, any_code):
-    stored = {key: hashes[0] for key, hashes in compute_marks(before).items()}
-    return describe_change(stored, compute_marks(after), any_code=any_code)
+    return describe_change(compute_marks(before), compute_marks(after), any_code=any_code)
 
 
 def test_a_packaged_space_counts_as_code(tmp_path):
@@ -42,19 +41,3 @@ def test_a_packaged_space_counts_as_code(tmp_path):
 def test_the_users_space_counts_with_any_code(tmp_path, before, after):
     workloads = plan_workload(tmp_path / "before", *before), plan_workload(tmp_path / "after", *after)
     assert "search spaces have changed" in explain(*workloads, any_code=True)
-
-
-@pytest.mark.parametrize(
-    ("optimizer", "key", "ends"),
-    [
-        ("adag", "optimizer.gamma", (1e-5, 1e-3)),
-        ("adag", "optimizer.gamma", (1e-7, 1e-3)),
-        ("fedbuff", "optimizer.learning_rate", (0.1, 4.0)),
-    ],
-)
-def test_the_hashes_of_a_space_that_was_widened_still_match(tmp_path, optimizer, key, ends):
-    today = plan_workload(tmp_path, f"{optimizer} local=sgd")
-    (contender,) = today.contenders
-    former_space = {**contender.space, key: Range(*ends, log=True)}
-    former = today._replace(contenders=[contender._replace(space=former_space)])
-    assert set(compute_marks(former)["asked"]) < set(compute_marks(today)["asked"])

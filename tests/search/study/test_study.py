@@ -1,4 +1,4 @@
-"""`distopt study` from its file to its page, on functions in virtual time; and `distopt advise`."""
+"""A study from its file to its page, on functions in virtual time; and `distopt advise`."""
 
 import json
 import shutil
@@ -36,22 +36,20 @@ def test_a_study_ends_with_an_answer_and_goes_on_where_it_stopped(
 ) -> None:
     output = tmp_path / "out"
     study.write_text(FILE.replace("  booth: model=booth target=9\n", ""))
-    assert main(["study", str(study), f"output={output}"]) == 0
-    told = capsys.readouterr().out.splitlines()
-    assert told == [
-        "2 optimizers on bowl: about 6 runs; the first ones will tell how long they take",
-        str(output / "study.html"),
-    ]
+    assert main(["tune", str(study), f"output={output}"]) == 0
+    printed, errors = capsys.readouterr()
+    assert errors.startswith("2 optimizers on bowl: about 6 runs; the first ones will tell how long they take\n")
+    assert str(output / "study.html") in printed
     page = (output / "study.md").read_text(encoding="utf-8")
     assert page.startswith("# Who is first?")
     assert "- A verdict needs 6 final runs" in page
     rows = pd.read_csv(output / "workloads.csv")
     assert sorted(rows["optimizer"]) == ["agn local.learning_rate=0.01", "synchronous"]
     assert rows["target"].tolist() == [5, 5]
-    assert main(["study", str(study), f"output={output}", "--cost"]) == 0
+    assert main(["tune", str(study), f"output={output}", "--cost"]) == 0
     assert capsys.readouterr().out.endswith(" for all; its folder has 7\n")
     shutil.rmtree(output / "bowl")  # the study resumes without its runs
-    assert main(["study", str(study), f"output={output}"]) == 0
+    assert main(["tune", str(study), f"output={output}"]) == 0
     assert (output / "study.md").read_text(encoding="utf-8") == page
     assert not (output / "bowl").exists()
     capsys.readouterr()
@@ -73,7 +71,7 @@ def test_there_is_no_advice_for_a_run_to_resume(capsys: pytest.CaptureFixture[st
 
 @pytest.mark.parametrize(("problem", "praised"), [("dataset=none model=booth", False), ("model=logistic", True)])
 def test_without_data_nobody_takes_the_most_samples(capsys, problem, praised):
-    stored = Path(__file__).parents[2] / "compat/releases/e12a176/study"
+    stored = Path(__file__).parents[2] / "compat/searches/0.10/study"
     overrides = f"workers=2 optimizer=downpour,synchronous launcher=sim stop.updates=6 {problem}".split()
     assert main(["advise", *overrides, "--study", str(stored), "--format", "json"]) == 0
     assert ("highest throughput" in capsys.readouterr().out) == praised
@@ -83,12 +81,12 @@ def test_the_reference_of_a_study_need_not_be_its_first_optimizer(
     capsys: pytest.CaptureFixture[str], study: Path, tmp_path: Path
 ) -> None:
     words = ["optimizer=agn,synchronous", "reference=synchronous", f"output={tmp_path / 'out'}"]
-    assert main(["study", str(study), *words, "--cost"]) == 0
+    assert main(["tune", str(study), *words, "--cost"]) == 0
     assert "2 optimizers on booth, bowl: about 12 runs" in capsys.readouterr().out
 
 
 def test_optimizers_are_chosen_one_by_one(capsys: pytest.CaptureFixture[str], study: Path, tmp_path: Path) -> None:
-    run = ["study", str(study), f"output={tmp_path / 'out'}"]
+    run = ["tune", str(study), f"output={tmp_path / 'out'}"]
     assert main([*run, "optimizer=agn local=sgd,adam optimizer.window=5,10", "--cost"]) == 0
     assert capsys.readouterr().out.startswith("1 optimizer on booth, bowl: about 12 runs")
     assert main([*run, "optimizer=agn,agn", "--cost"]) == 1
@@ -96,7 +94,7 @@ def test_optimizers_are_chosen_one_by_one(capsys: pytest.CaptureFixture[str], st
 
 
 def test_keys_of_the_file_alone_are_no_words_of_the_command(capsys: pytest.CaptureFixture[str], study: Path) -> None:
-    assert main(["study", str(study), "optimizers=agn", "--cost"]) == 1
+    assert main(["tune", str(study), "optimizers=agn", "--cost"]) == 1
     assert capsys.readouterr().err.startswith("distopt: optimizers=agn: only the file has this key; give optimizer=")
 
 
@@ -146,7 +144,7 @@ def test_what_is_no_study_is_refused_in_a_line(
     capsys: pytest.CaptureFixture[str], study: Path, tmp_path: Path, old: str, new: str, told: str
 ) -> None:
     study.write_text(FILE.replace(old, new))
-    assert main(["study", str(study), f"output={tmp_path / 'out'}"]) == 1
+    assert main(["tune", str(study), f"output={tmp_path / 'out'}"]) == 1
     assert capsys.readouterr().err.startswith(f"distopt: {told.format(folder=tmp_path)}")
     assert not (tmp_path / "out").exists()
 

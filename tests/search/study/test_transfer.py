@@ -38,7 +38,7 @@ def study_of(folder, text):
 
 
 def test_a_stuck_search_takes_the_setting_of_a_related_workload(tmp_path):
-    command, output = ["study", str(tmp_path / "mine.yaml")], tmp_path / "out"
+    command, output = ["tune", str(tmp_path / "mine.yaml")], tmp_path / "out"
 
     def rows_without_runs():
         for folder in output.glob("booth_*"):

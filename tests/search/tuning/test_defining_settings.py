@@ -3,8 +3,6 @@
 from types import SimpleNamespace
 
 import pytest
-from distopt.compat.spaces import FORMER_SPACES
-from distopt.search.tuning.earlier import restore_spaces
 
 from distopt.config.spaces import Range
 from distopt.report.labels import Names
@@ -44,8 +42,6 @@ def test_ranges_follow_the_workers(overrides, key, space, first):
     contender = build(overrides)
     assert contender.space[f"optimizer.{key}"] == space
     assert build_domain(contender).defaults[0][f"optimizer.{key}"] == first
-    searched = [f"optimizer.{key}" in restore_spaces(contender, former).space for former in FORMER_SPACES[:2]]
-    assert searched == [True, False], "in 0.10 and 0.9"
 
 
 def test_the_report_lists_what_no_trial_moved():

@@ -3,8 +3,6 @@
 import json
 
 import pytest
-from distopt.compat.spaces import FORMER_SPACES
-from distopt.search.tuning.earlier import restore_spaces
 
 from distopt.analysis.tuning.audit import compare_spaces
 from distopt.cli import main
@@ -71,9 +69,8 @@ def write_inner(folder, declaration):
     [
         ("tune: {b1: null}", None, "b2=0.98 clip_norm=0.5"),
         ("tune: {momenta: null, start: null}", None, ""),
-        ("tune: {at_server: null}", None, "b2=0.98 clip_norm=0.5"),
-        ("# @tune learning_rate=0.1,0.2", None, ""),
-        ("tune: {at_server: {b1: 'interval(0.2,0.8)'}, start: {b2: null}}", Range(0.2, 0.8), "b1=0.45 clip_norm=0.5"),
+        ("tune: {momenta: null}", None, "b2=0.98 clip_norm=0.5"),
+        ("tune: {momenta: {b1: 'interval(0.2,0.8)'}, start: {b2: null}}", Range(0.2, 0.8), "b1=0.45 clip_norm=0.5"),
         ("b1: 0.8\nb2: 0.95", Range(0, 0.95), "b1=0.45 clip_norm=0.5"),
         ("b2: 0.95\ntune: {start: {b2: 0.9}}", Range(0, 0.95), "b1=0.45 b2=0.9 clip_norm=0.5"),
     ],
@@ -86,7 +83,9 @@ def test_a_file_can_change_them(tmp_path, declaration, space, start):
 @pytest.mark.parametrize(
     ("declaration", "message"),
     [
-        ("at_server: true", "must be spaces by name"),
+        ("momenta: true", "must be spaces by name"),
+        ("at_server: {b1: [0, 0.5]}", "tune.at_server=.*rename it to tune.momenta"),
+        ("at_server: null", "tune.at_server=null.*rename it to tune.momenta"),
         ("momenta: {b3: [0, 1]}", "no such setting"),
         ("start: {b3: 0.5}", "b3"),
         ("start: {b2: 7}", "b2=7"),
@@ -102,13 +101,6 @@ def test_a_second_start_lacks_what_a_method_refuses():
     methods = {name: Overrides({"optimizer": name}) for name in ("agn", "sandblaster")}
     workload = build_workload(enter_methods(shared, methods, None), Settings())
     assert [sorted(ADAM.keys() - each.second_start.keys()) for each in workload.contenders] == [[], ["local.clip_norm"]]
-
-
-def test_an_earlier_search_keeps_its_space():
-    former = {name: restore_spaces(build(f"optimizer={name}"), FORMER_SPACES[0]) for name in ("synchronous", "adag")}
-    assert [list_inner_keys(contender) for contender in former.values()] == [{"local.b1"}, set()]
-    assert former["adag"].space["optimizer.gamma"] == Range(1e-7, 1e-3, log=True)
-    assert not any(contender.second_start for contender in former.values())
 
 
 def test_two_spellings_of_one_algorithm_get_the_same_time(capsys, tmp_path):

@@ -112,7 +112,7 @@ def test_the_audit_names_unstable_final_runs(goal, value, kind, is_objection):
 
 def test_scores_of_the_former_format_are_read():
     stored = json.loads(json.dumps(["agn", 0, [], [], [], [score(5.0)[:-1]], 0, [], {}]))
-    assert Tuned.from_json(stored).final == (score(5.0),)
+    assert Tuned.from_json(stored, {"agn": "agn"}).final == (score(5.0),)
 
 
 def test_a_transferred_rate_that_explodes_is_not_chosen(tmp_path):

@@ -1,0 +1,57 @@
+"""The records and journals of tunings, and the files of studies, as earlier releases wrote them."""
+
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from distopt.migrations.findings import remove_guessed_remedy
+from distopt.migrations.labels import parse_label
+from distopt.schema import SETTINGS
+
+RETIRED = ("clients.legacy", "legacy_kernels")
+LACKING: Mapping[str, Any] = {
+    "contents": None,  # up to 0.4; only the final runs have them
+    "trials": {},  # up to 0.4
+    "request": {},  # up to 0.10
+    "spaces": {},  # up to 0.10
+}
+
+
+def upgrade_record(stored: Mapping[str, Any]) -> dict[str, Any]:
+    """Return an entry of `tuning.json` in today's format."""
+    if "labels" in stored:
+        return dict(stored)
+    texts = dict.fromkeys(search[0] for search in stored["searches"])
+    return {
+        **LACKING,
+        **stored,
+        "goal": {"axis": "time", **stored["goal"]},
+        "workload": {key: value for key, value in stored["workload"].items() if key not in RETIRED},
+        "findings": [(kind, who, remove_guessed_remedy(words)) for kind, who, words in stored["findings"]],
+        "labels": [parse_label(text) for text in texts],
+    }
+
+
+def omit_later_settings(workload: Mapping[str, str]) -> dict[str, str]:
+    """Return a workload without the settings that say what a record from before their time means by lacking them."""
+    absent = {key: str(setting.absent) for key, setting in SETTINGS.items()}
+    return {key: value for key, value in workload.items() if value != absent.get(key)}
+
+
+def upgrade_journal_labels(texts: Sequence[str], stored: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
+    """Return the fields of the labels that name a journal's studies; those up to 0.11 have `stored` none."""
+    by_text = {fields["text"]: fields for fields in stored}
+    return [by_text.get(text) or parse_label(text) for text in texts]
+
+
+def upgrade_finished_workload(stored: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a file below a study's `searches/` in today's format."""
+    return {"remarks": [], **stored}
+
+
+def upgrade_study_row(stored: Mapping[Any, Any]) -> dict[str, Any]:
+    """Return a row of a study's `workloads.csv` in today's format. That of format 1 has no conditions."""
+    lacking = {"fixed": "", "model": None, "inequality": None}
+    if "label" not in stored:
+        return {**lacking, **stored, "label": json.dumps(parse_label(stored["optimizer"]))}
+    return dict(stored)

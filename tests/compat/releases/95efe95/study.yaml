@@ -1,1 +1,0 @@
-{"optimizers": ["agn", "adag"], "workloads": {"booth": "launcher=sim model=booth dataset=none local.learning_rate=0.01 epochs=null workers=1 steps=20 target=1000"}, "trials": 1, "seeds": 1, "final_seeds": 1, "output": "study"}

@@ -1,0 +1,142 @@
+"""The tunings and studies that earlier releases stored open with their results."""
+
+import json
+import shutil
+from pathlib import Path
+
+import pandas as pd
+import pytest
+
+import distopt
+from distopt.analysis.tuning import record
+from distopt.analysis.tuning.record import Record, workload_of
+from distopt.cli import main
+from distopt.config import compose, validate
+from distopt.migrations.labels import parse_label
+from distopt.schema import SETTINGS
+from distopt.search.study.marks import compute_marks, describe_change
+from distopt.search.tune import plan_study
+
+STORED = Path(__file__).with_name("searches")
+#: made the stored tunings
+TUNE = (
+    "tune launcher=sim model=booth dataset=none local.learning_rate=0.01 epochs=null workers=1 steps=20 optimizer=agn "
+    "trials=2 seeds=1 final_seeds=1 output=tuning"
+)
+
+
+@pytest.fixture
+def stored(request, tmp_path, monkeypatch):
+    """A copy of a release's files as the working folder."""
+    monkeypatch.chdir(shutil.copytree(STORED / request.param, tmp_path / request.param))
+    return Path.cwd()
+
+
+def read_files(folder):
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+@pytest.mark.parametrize("stored", ["0.4", "0.10"], indirect=True)
+def test_a_tuning_opens_with_its_stored_result(stored):
+    (row,) = distopt.compare(["tuning"]).to_dict("records")
+    assert (row["configuration"], row["final"]) == ("agn", pd.read_csv("tuning/table.csv")["final"].item())
+
+
+@pytest.mark.parametrize("stored", ["0.2", "0.10"], indirect=True)
+def test_a_repeated_tuning_searches_anew_says_so_once_and_keeps_the_old_runs(stored, capsys):
+    runs = {path: content for path, content in read_files(stored).items() if path.parent.name != "tuning"}
+    for count in (1, 0):
+        assert main(TUNE.split()) == 0
+        assert capsys.readouterr().err.count("has a tuning of another release; searching anew") == count
+    assert runs.items() <= read_files(stored).items()
+    (replaced,) = record.read(stored / "tuning")
+    assert not {folder / "run.json" for folder in replaced.finals("agn")} & runs.keys()
+    assert main(["compare", "tuning"]) == 0
+    assert "release" not in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("stored", ["0.10"], indirect=True)
+def test_a_contender_that_is_added_to_an_old_tuning_joins_its_table_with_a_caveat(stored, capsys):
+    (old,) = record.read(stored / "tuning")
+    (run,) = stored.glob("tuning/*/")
+    run.rename(*old.finals("agn"))  # it stands for the final run
+    assert main(TUNE.replace("=agn", "=adag").split()) == 0
+    rows = distopt.compare(["tuning"])
+    assert (sorted(rows["configuration"]), rows["group"].nunique()) == (["adag", "agn"], 1)
+    capsys.readouterr()
+    assert main(["compare", "tuning"]) == 0
+    assert capsys.readouterr().out.count("several releases (0.10, ") == 1
+
+
+@pytest.mark.parametrize(
+    ("stored", "told"),
+    [("0.2", "among 2 tuned optimizers"), ("0.10", "optimizer=agn optimizer.window=1")],
+    indirect=["stored"],
+)
+def test_a_study_still_gives_advice(stored, capsys, told):
+    assert main(["advise", "--study", "study", "optimizer=agn"]) == 0
+    assert told in capsys.readouterr().out
+
+
+def test_any_code_keeps_a_workload_that_0_11_finished(tmp_path):
+    workloads = {"booth": "launcher=sim model=booth dataset=none workers=2 steps=10 target=9"}
+    study = {"optimizers": ["adag optimizer.window=2,4", "diloco local=sgd"], "workloads": workloads}
+    (path := tmp_path / "study.yaml").write_text(json.dumps(study))
+    marks = compute_marks(plan_study(str(path), [f"output={tmp_path}"], None).workload("booth"))
+    stored_by_0_11 = {"asked": "1a233e32e14bfd7a", "code": "d6978fc7cef411c6", "loaded": "7ed5958c5c4e53cf"}
+    assert describe_change(stored_by_0_11, marks, any_code=True) is None
+    assert "the code has changed" in describe_change(stored_by_0_11, marks, any_code=False)
+
+
+@pytest.mark.parametrize("stored", ["0.10"], indirect=True)
+@pytest.mark.parametrize(
+    ("kind", "command"), [("tuning", TUNE), ("study", "tune study.yaml"), ("study", "advise --study study")]
+)
+def test_a_newer_format_is_refused_by_name_and_left_as_it_is(stored, capsys, kind, command):
+    (stored / kind / f"{kind}.format.json").write_text('{"format": 99}')
+    before = read_files(stored)
+    assert main(command.split()) == 1
+    assert "format=99 is a" in capsys.readouterr().err
+    assert read_files(stored) == before
+
+
+@pytest.mark.parametrize(
+    ("key", "optimizer", "settings", "remark"),
+    [
+        ("adag", "adag", {}, ""),
+        ("one worker", "one worker", {}, ""),
+        ("workers=8 cluster=my slow one", "", {"workers": "8", "cluster": "my slow one"}, ""),
+        ("/my work/a.py:f model.hidden=[1, 2]", "/my work/a.py:f", {"model.hidden": "[1, 2]"}, ""),
+        ("agn  fold@fold.of=krum (yours)", "agn", {"fold@fold.of": "krum"}, " (yours)"),
+        ("local=sgd agn fold=krum", "agn", {"local": "sgd", "fold": "krum"}, ""),
+    ],
+)
+def test_a_stored_text_gives_its_fields_and_stays_the_key(key, optimizer, settings, remark):
+    assert parse_label(key) == {
+        "text": key,
+        "optimizer": optimizer,
+        "settings": settings,
+        "names": {},
+        "remark": remark,
+    }
+
+
+@pytest.mark.parametrize("stored", ["0.10"], indirect=True)
+def test_a_finding_loses_its_guessed_remedy(stored):
+    content = json.loads((path := stored / "tuning" / record.NAME).read_text())
+    content["tunings"][0]["findings"] = [["repeats", "agn", "its searches disagree; add trials"]]
+    path.write_text(json.dumps(content))
+    assert [finding.words for finding in record.read(path.parent)[0].findings] == ["its searches disagree"]
+
+
+def identify(workload):
+    return Record(Path(), workload, None, []).identity
+
+
+def test_a_newer_setting_counts_only_where_it_is_changed():
+    workload = workload_of([validate(compose(["launcher=sim"]))])
+    newer = [key for key in workload if key in SETTINGS and workload[key] == str(SETTINGS[key].absent)]
+    assert {"adapter.threads", "dataset.normalize", "fragments.count"} <= {*newer}
+    for key in newer:
+        older = {other: value for other, value in workload.items() if other != key}
+        assert identify(workload) == identify(older) != identify(workload | {key: "changed"})

@@ -1,11 +1,13 @@
 """Format versions of what distopt stores. Older formats are read; a newer one is refused before anything is changed."""
 
 import json
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from distopt.errors import ResultsError
 from distopt.system.files.atomic import write_atomically
+from distopt.system.files.rescue import retry_write
 from distopt.system.files.untrusted import BROKEN, read_mapping, reason
 
 VERSIONS = {
@@ -47,7 +49,7 @@ def check_folder(kind: str, folder: Path) -> None:
 def stamp_folder(kind: str, folder: Path) -> None:
     """Write the format version into the folder of a tuning or study; raises ResultsError if it has a newer one."""
     check_folder(kind, folder)
-    write_atomically(_marker(kind, folder), json.dumps({"format": VERSIONS[kind]}).encode())
+    retry_write(partial(write_atomically, _marker(kind, folder), json.dumps({"format": VERSIONS[kind]}).encode()))
 
 
 def _marker(kind: str, folder: Path) -> Path:

@@ -117,7 +117,7 @@ def main(arguments: list[str]) -> int:
 
     finished = runner.run(runs[0].config, Terminal(), watch, signals=True)
     commands.record(finished.folder)
-    if finished.status == "interrupted" and checkpoints.exists(finished.folder):
+    if finished.status in ("interrupted", "failed") and checkpoints.exists(finished.folder):
         process.mute_unread_output()
         say("the run has a checkpoint: repeat the command to resume it", file=sys.stderr)
     _show(finished, arguments)

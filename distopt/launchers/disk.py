@@ -9,6 +9,7 @@ from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.snapshots import SNAPSHOT_MEMORY
 from distopt.launchers.ray.memory import count_rule_bytes, count_snapshot_bytes, memory
 from distopt.launchers.ray.transport.shared_memory import spills
+from distopt.runs.checkpoint_plan import AUTO
 from distopt.runs.checkpoints import KEPT
 from distopt.runs.provenance import cores
 from distopt.runs.recorder import RESERVE, RESERVED
@@ -40,8 +41,9 @@ def estimate(experiment: Experiment, updates: int | None, has_model: bool = True
     limits = experiment.spec.limits
     checkpoint_bytes = _count_checkpoint_bytes(experiment, has_model) if _may_take_checkpoints(experiment) else 0
     at_once = KEPT + 1  # a new one is written before an old one goes
-    if updates is not None and limits.checkpoints["every"] and not limits.checkpoints["seconds"]:
-        at_once = min(at_once, updates // limits.checkpoints["every"])
+    asks_for_seconds = experiment.config["checkpoint"]["seconds"] not in (None, AUTO)
+    if updates is not None and limits.checkpoints.every and not asks_for_seconds:
+        at_once = min(at_once, updates // limits.checkpoints.every)
     output = {
         "model": count_model_bytes(experiment),
         "records": RESERVED + COMMIT_BYTES * (updates or 0) * experiment.budget.quorum,
@@ -98,7 +100,7 @@ def _may_take_checkpoints(experiment: Experiment) -> bool:
     """Return whether a run asks for checkpoints, or may need them to replace a worker once its servers are placed."""
     execution = experiment.spec.execution
     may_restart = experiment.mode not in ("server", "gossip") or execution.colocates_servers
-    return experiment.spec.limits.takes_checkpoints or (execution.faults.replaces_workers and may_restart)
+    return experiment.spec.limits.checkpoints.is_asked or (execution.faults.replaces_workers and may_restart)
 
 
 def _evaluates_meanwhile(experiment: Experiment) -> bool:

@@ -39,7 +39,7 @@ def on_ray(experiment: Experiment, data: Dataset | None, activations: int, serve
     each = experiment.spec.execution.actors.workers_per_actor or experiment.mode == "allreduce"
     each = each or experiment.sizes.devices > 1
     actors = math.ceil(workers / each) if each else min(workers, cores()) if nodes == 1 else workers
-    evaluates = experiment.spec.limits.takes_checkpoints or bool(experiment.evaluation.goals)
+    evaluates = experiment.spec.limits.checkpoints.is_asked or bool(experiment.evaluation.goals)
     team_size = count_team(experiment.spec.execution)
     indices = INDEX_BYTES * data.size if data else 0
     worker = {"activations": activations, "runtime": team_size * ACTOR}

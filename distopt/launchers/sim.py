@@ -68,6 +68,8 @@ def _count_pooled_runs(experiments: Sequence[Experiment]) -> int:
     plans = [plan_engine([experiment]) for experiment in experiments]
     if any(plan.kind is EngineKind.CHAINED for plan in plans):  # a chain holds one run
         return 1
+    if len({run.start and EngineState.read(run.start).kind for run in experiments}) > 1:  # each needs its own engine
+        return 1
     return plans[0].group_size
 
 

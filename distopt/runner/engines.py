@@ -10,7 +10,7 @@ from distopt.errors import DistoptError
 from distopt.launchers.inprocess.engine_plan import EnginePlan, plan_engine
 from distopt.launchers.interface import load_launcher
 from distopt.runner.preparation import ensure_validated
-from distopt.runs import checkpoints
+from distopt.runs.checkpoint_plan import plan_checkpoints
 from distopt.training import building
 
 
@@ -26,7 +26,7 @@ def preview_engine(config: Mapping[str, Any]) -> EnginePlan | None:
 
 def may_train_together(config: Mapping[str, Any]) -> bool:
     """Return whether a run's `group_size` can exceed 1, without building the run."""
-    return load_launcher(config).PLANS_ENGINE and not checkpoints.wanted(config)
+    return load_launcher(config).PLANS_ENGINE and not plan_checkpoints(config).is_asked
 
 
 def preview_small_run(config: Mapping[str, Any]) -> EnginePlan | None:

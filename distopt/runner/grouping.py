@@ -24,8 +24,9 @@ def together(jobs: Mapping[int, Job]) -> list[list[int]]:
     """Group runs that differ only in seed and numbers, if their launcher trains several at once."""
     groups: dict[Hashable, list[int]] = {}
     for i, job in jobs.items():
-        alone = not may_train_together(job.plain) or job.plain.get("name") or job.plain.get("resume")
-        groups.setdefault(i if alone else (job.family, job.sources, job.output), []).append(i)
+        alone = not may_train_together(job.plain) or job.plain.get("name")
+        key = job.family, job.sources, job.output, bool(job.plain.get("resume"))
+        groups.setdefault(i if alone else key, []).append(i)
     return list(groups.values())
 
 

@@ -17,18 +17,20 @@ from distopt import config as configuration
 from distopt import plugins
 from distopt.datasets import encoding
 from distopt.datasets.absences import read_absences
-from distopt.errors import listed, unwritten
+from distopt.errors import LACK_OF_ROOM, listed, unwritten
 from distopt.launchers import disk, forecast
 from distopt.launchers.workload import pulls_apart
+from distopt.migrations.settings import completed
 from distopt.optimizers import read_own_title
 from distopt.optimizers.robust import attackers
-from distopt.records import CLIENTS, FINISHED, SHOWN, Checkpoint, News, Outcome
+from distopt.records import ANSWERED, CLIENTS, FINISHED, SHOWN, Checkpoint, News, Outcome
 from distopt.runner.client_table import client_table
 from distopt.runner.contents import hash_built
 from distopt.runner.extension import copy_beginning, count_margin, find_last_stable_clock
 from distopt.runner.resume import Cut
 from distopt.runner.trackers import Tracking
 from distopt.runs import checkpoints, code, trust
+from distopt.runs.checkpoint_plan import plan_checkpoints
 from distopt.runs.provenance import code_of, list_distributions, peak_memory, provenance
 from distopt.runs.recorder import Recorder, list_nonfinite, make_folder
 from distopt.system.extras import optional
@@ -36,6 +38,7 @@ from distopt.system.files import hub
 from distopt.system.files.atomic import replacing, write_atomically
 from distopt.system.files.lock import Lock
 from distopt.system.files.rescue import make_refuge, retry_write
+from distopt.system.files.untrusted import BROKEN, read_mapping
 from distopt.training.checks import support
 from distopt.training.checks.schedule_fit import ScheduleWatch
 from distopt.training.checks.small_rounds import SmallRounds
@@ -64,11 +67,13 @@ class ActiveRun:
         self._console, self._said = console, said
         self._cut = cut
         self.outcome: Outcome | None = None  # once the launcher has reported it
+        self.result: Run | None = None  # once its folder is complete
         self._new_folder: Path | None = None
         self._has_unwritten_rows = False  # whether a table has ever failed to grow
         self._move: str | None = None  # why and where the run has moved, if its folder became unusable
         self._skips_checkpoints = False  # whether the last one could not be written
-        self._margin, self._nears_end = count_margin(experiment.budget), not checkpoints.wanted(experiment.config)
+        self._asks_for_checkpoints = experiment.spec.limits.checkpoints.is_asked
+        self._margin, self._nears_end = count_margin(experiment.budget), not self._asks_for_checkpoints
         self._last_stable_clock = math.inf if self._nears_end else find_last_stable_clock(experiment)
         self._small_rounds = SmallRounds(experiment)
         self._schedule = ScheduleWatch(experiment)
@@ -101,6 +106,7 @@ class ActiveRun:
         config, cut = self.experiment.config, self._cut
         if cut and not cut.is_extended:
             folder, lock = cut.folder, cut.lock
+            self._asks_for_checkpoints |= _has_asked_for_checkpoints(folder)
         else:
             config = {**config, "resume": None}
             self._new_folder = folder = make_folder(config, self._info)
@@ -168,7 +174,9 @@ class ActiveRun:
     def _write_checkpoint(self, checkpoint: Checkpoint) -> None:
         """Write a checkpoint, or warn of the first one in a row that fails."""
         try:
-            self._recorder.write_checkpoint(checkpoint, is_spared=not self._nears_end)
+            self._recorder.write_checkpoint(
+                checkpoint, is_spared=not self._nears_end, leaves_room=not self._asks_for_checkpoints
+            )
         except OSError as error:
             if not self._skips_checkpoints:
                 self.warn(checkpoints.describe_failure(unwritten(error)))
@@ -202,6 +210,7 @@ class ActiveRun:
             self.warn(f"model.npz is not saved: the final {rules.evaluated_words} is not finite in {listed(spoilt, 3)}")
         told = outcome._replace(center=center, details=details | {"saves_state": whole})
         finished = self._record_end(told, seconds)
+        self._remove_automatic_checkpoints(finished.status)
         recorded = len(self._info["warnings"])
         with optional(f"no {SHOWN}", self.warn):
             self._show(told)
@@ -210,7 +219,13 @@ class ActiveRun:
                 write_atomically(finished.folder / CLIENTS, client_table(self.experiment, center))
         self._tracking.finish(finished.status, finished.summary)
         self._recorder.add_warnings(finished, self._info["warnings"][recorded:])
+        self.result = finished
         return finished
+
+    def _remove_automatic_checkpoints(self, status: str) -> None:
+        """Remove the checkpoints that nobody has asked for, if the run has reached an end of its own."""
+        if status in ANSWERED and not self._asks_for_checkpoints:
+            shutil.rmtree(self._recorder.folder / checkpoints.FOLDER, ignore_errors=True)
 
     def _record_end(self, outcome: Outcome, seconds: Mapping[str, float]) -> "Run":
         """Complete the folder, or another one if it stays unusable. The run has then failed, and says where it is."""
@@ -221,9 +236,18 @@ class ActiveRun:
             fetch=rules.synchrony.fetch,
             evaluated=rules.evaluated_words,
         )
+
+        def finish_in_place() -> "Run":
+            try:
+                return finish(outcome, seconds, may_lose=False)
+            except OSError as error:
+                if error.errno in LACK_OF_ROOM:
+                    self._remove_automatic_checkpoints(outcome.status)
+                raise
+
         if not self._move:
             try:
-                return retry_write(partial(finish, outcome, seconds, may_lose=False))
+                return retry_write(finish_in_place)
             except OSError as error:
                 self._move_folder(error)
         if self._move:
@@ -252,6 +276,14 @@ class ActiveRun:
         text = task.show(unnamed(outcome.center, params), state, jax.random.key(experiment.seed))
         if text is not None:
             write_atomically(self._recorder.folder / SHOWN, text.encode())
+
+
+def _has_asked_for_checkpoints(folder: Path) -> bool:
+    """Return whether a stored run began with checkpoints of the user's, which a command without these must keep."""
+    try:
+        return plan_checkpoints(completed(read_mapping(folder / "config.yaml"))).is_asked
+    except BROKEN:
+        return True
 
 
 def _info(experiment: Experiment, clock: str) -> dict[str, Any]:

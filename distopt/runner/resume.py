@@ -19,6 +19,7 @@ from distopt.runner.contents import describe_difference, hash_built, select_curr
 from distopt.runner.extension import count_shared_commits, with_budgets_of
 from distopt.runner.finished import History, Past
 from distopt.runs import checkpoints, trust
+from distopt.runs.checkpoint_plan import plan_checkpoints
 from distopt.runs.code import copies
 from distopt.runs.growing_table import read_table
 from distopt.runs.identity import (
@@ -62,14 +63,14 @@ class Cut(NamedTuple):
 
 
 def earlier_attempt(config: Mapping[str, Any], console: Console) -> Path | None:
-    """Return the unfinished run that a repeated command with checkpoints continues; None: it starts a new one.
+    """Return the unfinished run that a repeated command continues; None: it starts a new one.
 
     Who edits a model and repeats the command means a new run. A run with a name also resumes after an upgrade.
 
     Raises:
         ResultsError: the unfinished run of this name began with another version of the user's code or files.
     """
-    if (config["resume"] and not changes_budget(config)) or not checkpoints.wanted(config):
+    if (config["resume"] and not changes_budget(config)) or not plan_checkpoints(config).is_on:
         return None
     if config["name"]:
         return _find_named_attempt(config)

@@ -14,11 +14,12 @@ from distopt.errors import ConfigError, DistoptError, out_of_memory, unwritten
 from distopt.launchers.failures import is_own_failure
 from distopt.launchers.interface import is_virtual, load_launcher
 from distopt.launchers.saved_state import LoopState
-from distopt.records import Watch
+from distopt.records import News, Watch
 from distopt.runner.display import Display, RunProgress
 from distopt.runner.kept import ActiveRun
 from distopt.runner.preparation import BuiltRun, build_runs, check, take_devices, validate_run
 from distopt.runner.resume import earlier_attempt, kept_code
+from distopt.runner.shares import TimeShares
 from distopt.runner.title import describe_runs
 from distopt.runs.stops import ABORTED, Cause, Stop
 from distopt.system import garbage, gpus, model_errors
@@ -79,9 +80,9 @@ def run_together(
 ) -> list["Run"]:
     """Run experiments that differ only in seed and hyperparameters; several must be simulated. See `run`.
 
-    Each leaves the same folder as if it had run alone; the seconds in `run.json` are its share of the whole. What
-    earlier runs have `said` in a sweep, of their data or as a warning, is not shown again. Plain containers must be
-    what `validate` has returned.
+    Each leaves the same folder as if it had run alone; complete as soon as it ends, with its share of the seconds.
+    What earlier runs have `said` in a sweep, of their data or as a warning, is not shown again. Plain containers
+    must be what `validate` has returned.
     """
     watch = watch or Watch()
     console = console or Console(quiet=True)
@@ -101,9 +102,10 @@ def run_together(
         runs = _check_runs(built, console, said)
         with interrupt:
             _open_folders(runs, watch, resources)
+            shares = TimeShares(watch, len(runs))
             with _make_display(runs, console, shows_title=shows_title) as display:
-                early_stop = _train_runs(runs, watch, display, interrupt)
-            results = _save_runs(runs, early_stop, watch)
+                early_stop = _train_runs(runs, watch, shares, display, interrupt)
+            results = _save_runs(runs, early_stop, watch, shares)
     garbage.look_if_grown(lambda: sum(array.nbytes for array in jax.live_arrays()))
     if early_stop and early_stop.cause is Cause.ABORT and not interrupt.listens:
         raise KeyboardInterrupt
@@ -170,16 +172,23 @@ def _make_display(runs: Sequence[ActiveRun], console: Console, *, shows_title: b
     )
 
 
-def _train_runs(runs: Sequence[ActiveRun], watch: Watch, display: Display, interrupt: Interrupt) -> Stop | None:
+def _train_runs(
+    runs: Sequence[ActiveRun], watch: Watch, shares: TimeShares, display: Display, interrupt: Interrupt
+) -> Stop | None:
     """Let the launcher train while its news are recorded and shown; return the stop if an exception cuts it short."""
     garbage.look_as_usual()
     experiments = [active.experiment for active in runs]
     training = load_launcher(experiments[0].config).launch(experiments, watch, interrupt)
     try:
         for news in training:
-            runs[news.run].write(news)
+            shares.note_begun(news.run)
+            runs[news.run].write(_share_checkpoint_seconds(news, shares) if runs[1:] else news)
             with suppress(OSError):  # the output may be a file on a full disk
                 display.update(news)
+            if news.outcome and _is_worth_finishing_now(runs):
+                phase = watch.enter("evaluate")
+                runs[news.run].finish(news.outcome, shares.take_share(news.run))
+                watch.enter(phase)
     except DistoptError as error:
         is_own = is_virtual(experiments[0].config) and is_own_failure(error)  # Ray refuses for what its nodes lack
         return Stop(Cause.FAILURE, str(error), is_own=is_own)
@@ -197,9 +206,25 @@ def _train_runs(runs: Sequence[ActiveRun], watch: Watch, display: Display, inter
     return None
 
 
-def _save_runs(runs: Sequence[ActiveRun], early_stop: Stop | None, watch: Watch) -> list["Run"]:
-    """Complete each run's folder. A run that the launcher did not finish gets the `early_stop` as its outcome."""
+def _share_checkpoint_seconds(news: News, shares: TimeShares) -> News:
+    """Return news whose checkpoint has the seconds of its own run, and not those of all that train with it."""
+    if news.checkpoint is None:
+        return news
+    state = LoopState.read(news.checkpoint)._replace(seconds=shares.measure_share(news.run))
+    return news._replace(checkpoint=state.add_to(news.checkpoint))
+
+
+def _is_worth_finishing_now(runs: Sequence[ActiveRun]) -> bool:
+    """Return whether the launcher has more to do after an outcome. A simulation that has not first frees its memory."""
+    return not is_virtual(runs[0].experiment.config) or any(active.outcome is None for active in runs)
+
+
+def _save_runs(runs: Sequence[ActiveRun], early_stop: Stop | None, watch: Watch, shares: TimeShares) -> list["Run"]:
+    """Complete the remaining folders. A run that the launcher did not finish gets the `early_stop` as its outcome."""
     watch.enter("evaluate")
-    seconds = {phase: total / len(runs) for phase, total in watch.seconds.items()}
     unfinished = early_stop or Stop(Cause.FAILURE, "the launcher ended without an outcome")
-    return [active.finish(active.outcome or unfinished.make_outcome(), seconds) for active in runs]
+    seconds = {index: shares.take_share(index) for index, active in enumerate(runs) if active.result is None}
+    return [
+        active.result or active.finish(active.outcome or unfinished.make_outcome(), seconds[index])
+        for index, active in enumerate(runs)
+    ]

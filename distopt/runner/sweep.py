@@ -110,6 +110,11 @@ class Sweep:
         self._said: set[str] = set()  # what need not be said again
         self._progress = ProgressLine(self._console, "runs")
 
+    @property
+    def is_interrupted(self) -> bool:
+        """Whether a stop signal has come, even if all runs have finished all the same."""
+        return self._interrupted
+
     @plugins.frozen()
     def run(self, configs: Sequence[tuple[str, DictConfig]]) -> list[End]:
         """Carry out runs, each given by its label and its configuration; return their ends in the same order."""

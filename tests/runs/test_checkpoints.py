@@ -11,7 +11,8 @@ import pytest
 from distopt.errors import ResultsError
 from distopt.records import Checkpoint
 from distopt.runs import checkpoints
-from distopt.runs.checkpoints import Due, latest, pack, unpack, write
+from distopt.runs.checkpoint_plan import CheckpointPlan, Due
+from distopt.runs.checkpoints import latest, pack, unpack, write
 from distopt.system.files import scratch
 from distopt.trees import is_key
 
@@ -129,7 +130,7 @@ def test_shapes_that_do_not_fit_are_refused() -> None:
 def test_a_checkpoint_is_due_after_updates_or_seconds(monkeypatch: pytest.MonkeyPatch) -> None:
     now = [0.0]
     monkeypatch.setattr("time.monotonic", lambda: now[0])
-    never, every, seconds = (Due({"every": e, "seconds": s}, 10) for e, s in ((None, None), (5, None), (None, 2.0)))
+    never, every, seconds = (Due(CheckpointPlan(e, s), 10) for e, s in ((None, None), (5, None), (None, 2.0)))
     assert [due(14) for due in (never, every, seconds)] == [False, False, False]
     now[0] = 2.0
     assert [due(10) for due in (never, every, seconds)] == [False, False, False]

@@ -11,13 +11,16 @@ from distopt.launchers.ray.hosts.liveness import ActorTeam, Failure
 from distopt.launchers.ray.hosts.recovery import wait_for_room
 from distopt.launchers.ray.protocol import Report, SenderId
 from distopt.launchers.ray.remote import Pending, wait_for_all
+from distopt.launchers.ray.rescue import fetch_recent_parameters
 from distopt.launchers.ray.stalls import FACTOR
 from distopt.launchers.ray.startup import RunningActors
+from distopt.launchers.ray.state_requests import StateRequest
 from distopt.launchers.ray.transport import sockets
 from distopt.launchers.ray.transport.link import POLL_S, Lost, start_thread
 from distopt.launchers.saved_state import LoopState
 from distopt.records import FINISHED, Checkpoint, Interrupted, News, Outcome, Row, Watch
 from distopt.runs import checkpoints
+from distopt.runs.checkpoint_plan import Due
 from distopt.runs.stops import DONE, SIGNALLED, Cause, Stop
 from distopt.system.files.scratch import NoRoom
 from distopt.training.pipeline.statistics import collect_saved_arrays
@@ -60,11 +63,14 @@ class Driver:
         self._faults = experiment.spec.execution.faults
         self._evaluation = Evaluation(self._mode, running.actors.evaluator, running.actors.pool.create_evaluator)
         self._checkpointed_update = self.checkpoint.update if self.checkpoint else 0  # or that of a skipped one
-        self._checkpoint_due = checkpoints.Due(experiment.spec.limits.checkpoints, self._checkpointed_update)
+        self._checkpoint_plan = experiment.spec.limits.checkpoints
+        self._checkpoint_due = Due(self._checkpoint_plan, self._checkpointed_update)
+        self._state_request: StateRequest | None = None  # until the checkpoint that it is for
         self._checkpointed_snapshots = 0  # that precede the last checkpoint
         self._replacements: Counter[int] = Counter()  # of each worker since its last commit
         self._servers_stop: Stop | None = None
         self._failure: Stop | None = None  # the first loss of a worker that training cannot survive
+        self._failure_at_checkpoint: Stop | None = None  # such a loss, if a replacement first leads to a checkpoint
         self._kill_workers_at = math.inf
         self._uploads: list[Pending[None]] = []  # of the workers that are to be killed
 
@@ -100,6 +106,11 @@ class Driver:
                 stop = Stop(Cause.FAILURE, problem)
             elif stop.cause is not Cause.FAILURE:
                 stop = self._handle_server_loss(error, is_worth_restoring=stop.status in FINISHED)
+        if center is None and self._has_lost_server and not self.must_restart:
+            params = fetch_recent_parameters([team.actors[0] for team in self._teams])
+            if params is not None:
+                center = collect_saved_arrays(params)
+                stop = stop._replace(reason=f"{stop.reason}; model.npz has a worker's latest parameters")
         yield News(warnings=self._take_new_warnings())
         return stop.make_outcome(center, details or self._describe_actors())
 
@@ -107,26 +118,51 @@ class Driver:
         """Collect records until every worker has stopped, or all are to restart; return why training ended."""
         try:
             while self._monitor.is_anyone_training:
-                self._monitor.is_ending = bool(self._failure or self._servers_stop) or self._interrupted()
+                self._monitor.is_ending = bool(self._failure or self._servers_stop or self._wanted_stop)
                 if stop := self._handle_losses():
                     return stop
-                self._forward_interrupt()
+                self._forward_stop()
                 yield from self._collect_news()
-                if self._checkpoint_due(self._mode.latest_update) and not self._failure:
-                    self._mode.first_server.request_checkpoint()
+                if self._checkpoint_due(self._mode.latest_update) and not (self._failure or self._wanted_stop):
+                    self._request_checkpoint()
                     yield from self._collect_news()  # a single server has it at once
             yield from self._collect_last_news()
+            if self._failure and self._checkpoint_plan.is_on and not self._faults.continues_without_workers:
+                yield from self._take_last_checkpoint()
         except Lost as error:
             return self._handle_server_loss(error)  # this is the cause, whatever failures workers reported
         return self._failure or self._servers_stop or DONE
 
-    def _forward_interrupt(self) -> None:
-        if not self._interrupted():
+    @property
+    def _wanted_stop(self) -> Stop | None:
+        """The stop that is to follow the next checkpoint."""
+        return self._failure_at_checkpoint or (SIGNALLED if self._interrupted() else None)
+
+    def _forward_stop(self) -> None:
+        if (stop := self._wanted_stop) is None or self._failure:
             return
-        if self._experiment.spec.limits.takes_checkpoints and not self._failure:
-            self._mode.first_server.request_checkpoint(then=SIGNALLED)
+        if self._checkpoint_plan.is_on:
+            self._request_checkpoint(then=stop)
         else:
-            self._mode.first_server.request_stop(SIGNALLED)
+            self._mode.first_server.request_stop(stop)
+
+    def _request_checkpoint(self, then: Stop | None = None) -> None:
+        """Ask for a checkpoint once the workers keep their states, or skip it. The caller repeats this until then."""
+        if self._checkpoint_plan.is_automatic:
+            self._state_request = self._state_request or StateRequest([team.actors[0] for team in self._teams])
+        try:
+            if self._state_request is None or self._state_request.poll():
+                self._mode.first_server.request_checkpoint(then)
+        except NoRoom as error:
+            sockets.warnings.add(checkpoints.describe_failure(str(error)))
+            self._note_checkpoint(self._mode.latest_update)
+            if then:
+                self._mode.first_server.request_stop(then)
+
+    def _take_last_checkpoint(self) -> Generator[News, None, None]:
+        """Save what a worker's failure has left."""
+        self._mode.wait_for(self._mode.first_server.take_last_checkpoint.submit())
+        yield from self._collect_news()
 
     def _collect_last_news(self) -> Generator[News, None, None]:
         """Collect records until the servers have settled: they may exchange a little longer than workers."""
@@ -150,6 +186,8 @@ class Driver:
             # Evaluations before a checkpoint belong to it: a resumed run no longer has their snapshots.
             snapshots = report.snapshots if report.checkpoint or not self._defers_evaluations else 0
             evals = self._evaluation.catch_up(snapshots, self._must_not_wait, wait=report.checkpoint is not None)
+            if report.checkpoint and self._checkpoint_plan.is_automatic and self._teams:
+                evals += self._evaluation.catch_up_on(self._teams[0].actors[0], snapshots, self._must_not_wait)
             news = News(report.commits, evals, events=report.events, warnings=self._take_new_warnings())
             if report.checkpoint is None:
                 yield news
@@ -158,13 +196,17 @@ class Driver:
 
     def _must_not_wait(self) -> bool:
         """Return whether to stop waiting for an evaluation, which may share its GPU with a stalled worker."""
-        return self._interrupted() or self._failure is not None or self._monitor.has_stall()
+        return bool(self._wanted_stop or self._failure) or self._monitor.has_stall()
 
     def _note_checkpoint(self, update: int) -> None:
         """Count the time to the next checkpoint from one that was taken or skipped."""
-        if update > self._checkpointed_update:
-            self._checkpointed_update = update
-            self._checkpoint_due.taken(update)
+        if update <= self._checkpointed_update:
+            return
+        self._checkpointed_update = update
+        self._checkpoint_due.taken(update)
+        if self._state_request and not self._wanted_stop:
+            self._state_request.withdraw()
+            self._state_request = None
 
     def _download_checkpoint(self, checkpoint: Checkpoint, report: Report) -> Checkpoint | None:
         """Return a reported checkpoint with its arrays, and with what the driver adds to it; None without room."""
@@ -214,23 +256,34 @@ class Driver:
             return Stop(Cause.FAILURE, problem)
         if self.checkpoint or self._faults.restarts_all:
             return self._prepare_restart(problem)
-        return Stop(Cause.FAILURE, f"{problem}; a run survives that once it has a checkpoint, see checkpoint.seconds")
+        return Stop(Cause.FAILURE, problem)
 
     def _apply_loss_policy(self, team: ActorTeam, failure: Failure) -> Stop | None:
         """Apply `launcher.on_worker_loss` to a lost team; return the stop if these actors cannot continue."""
-        self._teams.remove(team)
         leaves_work = self._mode.lose_workers(team.workers, team.incarnation, failure.reason)
+        self._teams.remove(team)
+        team.kill()
         if not (failure.is_own_error or leaves_work):
             return None
         problem = f"{team.name} failed: {failure.reason}"
-        if failure.is_own_error or self._failure or not self._faults.survives_worker_loss:
+        if failure.is_own_error or self._failure:
             return Stop(Cause.FAILURE, problem, is_own=failure.is_by_setting)
+        if not self._faults.survives_worker_loss:
+            return self._fail_in_order(team, failure, Stop(Cause.FAILURE, problem))
         if self._faults.restarts_all:
             self._mode.ping_servers()  # its host may have had one
             return self._prepare_restart(problem)
         if self._faults.replaces_workers:
             return self._replace_team(team, failure)
         return None if self._monitor.is_anyone_training else Stop(Cause.FAILURE, f"no worker is left: {problem}")
+
+    def _fail_in_order(self, team: ActorTeam, failure: Failure, stop: Stop) -> Stop | None:
+        """Return the stop for a lost team, or put it off until its replacement has led to a checkpoint."""
+        spans_nodes = self._actors.placement.spans_nodes
+        if not (self._checkpoint_plan.is_on and self._mode.needs_replacement_for_checkpoint(spans_nodes=spans_nodes)):
+            return stop
+        self._failure_at_checkpoint = self._failure_at_checkpoint or stop
+        return self._replace_team(team, failure)
 
     def _prepare_restart(self, problem: str) -> Stop:
         """Set `must_restart` once the cluster has room, and return the stop. Meanwhile the survivors stay."""
@@ -288,11 +341,9 @@ class Driver:
                 yield News(checkpoint=checkpoint)
 
     def _amend_final_checkpoint(self) -> Checkpoint | None:
-        """Return a checkpoint of the last update once its evaluations are made, which a resume would else undo."""
+        """Return the last checkpoint again once the evaluations before it are made, which a resume would else undo."""
         checkpoint = self.checkpoint
-        if checkpoint is None or checkpoint.update != self._mode.latest_update:
-            return None
-        if self._evaluation.evaluated_snapshots != self._checkpointed_snapshots:
+        if checkpoint is None or self._evaluation.evaluated_snapshots != self._checkpointed_snapshots:
             return None
         return self._read_loop_state()._replace(seconds=LoopState.read(checkpoint).seconds).add_to(checkpoint)
 

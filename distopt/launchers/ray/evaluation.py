@@ -88,6 +88,21 @@ class Evaluation:
                 self._mode.first_server.request_stop(stop)
         return new_rows
 
+    def catch_up_on(self, worker: EvaluatorApi, snapshots: int, interrupted: Interrupted) -> list[Row]:
+        """Let a worker evaluate the available snapshots while training pauses; `finish` gets those that it leaves.
+
+        Raises:
+            Lost: a server is gone.
+        """
+        new_rows: list[Row] = []
+        try:
+            while self.evaluated_snapshots < snapshots and not interrupted():
+                self._deal_jobs([worker], snapshots)
+                new_rows += self._complete_job(interrupted)
+        except (Lost, Stopped):
+            self._mode.ping_servers()
+        return new_rows
+
     def finish(self, workers: Sequence[EvaluatorApi], use_gpus: bool) -> Generator[News, None, None]:
         """Take the last snapshot, and evaluate all that are left, on several actors at once. Rows come in order.
 

@@ -2,7 +2,7 @@
 
 Training starts when every actor has compiled its programs. The driver collects records during training, and evaluates
 snapshots of the center after it. So neither compilation nor evaluation takes time from training, except where
-checkpoints, `stop.accuracy`, `stop.loss` or `stop.target` need evaluations during training.
+`stop.accuracy`, `stop.loss`, `stop.target` or checkpoints that the user asks for need evaluations during training.
 """
 
 from collections import Counter
@@ -30,7 +30,7 @@ from distopt.records import FINISHED, Checkpoint, Interrupted, Launch, News, Out
 from distopt.runs.provenance import cores
 from distopt.runs.stops import SIGNALLED_EARLY, Cause, Stop
 from distopt.system import gpus
-from distopt.training.checks import capacity
+from distopt.training.checks import capacity, support
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.module_device import select_framework
 from distopt.training.worker import devices
@@ -68,16 +68,6 @@ def check(experiment: Experiment) -> list[str]:
     words = devices.warnings(experiment)
     if (name := experiment.spec.execution.cluster["name"]) != "homogeneous":
         words.append(f"cluster={name}: is for launcher=sim; real workers ignore it, so add launcher=sim")
-    if experiment.spec.execution.faults.continues_without_workers and not experiment.budget.limited:
-        words.append(
-            "launcher.on_worker_loss=continue without a budget: nobody takes over the data of a lost worker; set "
-            "launcher.on_worker_loss=replace, or epochs"
-        )
-    elif experiment.spec.execution.faults.continues_without_workers and experiment.budget.is_shared:
-        words.append(
-            "launcher.on_worker_loss=continue budget=shared: the others take the steps of a lost worker, but not its "
-            "data; set launcher.on_worker_loss=replace if these matter"
-        )
     if (address := experiment.spec.execution.actors.address) is not None:
         nodes.call(address)
         if "://" not in address:  # else the driver is on no node of the cluster
@@ -150,6 +140,8 @@ def _warn_of_contention(experiment: Experiment, gpu_count: int = 0) -> list[str]
 def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interrupted) -> Launch:
     """Train on Ray; see `Launcher`."""
     (experiment,) = experiments
+    if not support.allows_checkpoints(experiment.config, experiment.method.optimizer.synchrony):
+        experiment = experiment.with_settings({"checkpoint.seconds": None})
     needs = _needs(experiment)
     with reuse.resource(partial(_cluster, needs), lambda kept: kept.suits(needs)) as cluster:
         outcome = yield from _train(cluster, experiment, watch, interrupted)

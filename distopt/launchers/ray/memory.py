@@ -91,7 +91,7 @@ def _server(experiment: Experiment, layout: Shapes, slots: int) -> dict[str, int
     if peering := experiment.method.peering:
         return {"slots": workers * slots} | ({"rule": workers * tree_bytes(layout.params)} if peering.meetings else {})
     quorum, center = rules.synchrony.quorums(workers)[-1], tree_bytes(layout.params)
-    checkpointed = experiment.spec.limits.takes_checkpoints or experiment.start is not None
+    checkpointed = experiment.spec.limits.checkpoints.is_asked or experiment.start is not None
     broadcast = rules.synchrony.barrier(workers) and not replies(experiment) and not rules.worker.pull
     return {
         "center": 2 * center,

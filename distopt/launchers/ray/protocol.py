@@ -64,6 +64,7 @@ class ServerSetup(NamedTuple):
     rank: int = 0  # among the run's servers
     own_workers: Sequence[int] | None = None  # that commit to this server; None: all
     shards: int = 1  # into which the parameters are divided
+    slot_shapes: StateShapes = ()  # of the state that its slots have room for
 
     @property
     def workers(self) -> int:
@@ -190,6 +191,10 @@ class ServerApi(ActorApi):
     def request_checkpoint(self, then: Stop | None = None) -> None:
         """Begin a checkpoint unless one is under way; a report brings it. With `then`, training ends there."""
 
+    @remote_call
+    def take_last_checkpoint(self) -> None:
+        """Take a checkpoint of what is left, once a worker's failure has ended training; a report brings it."""
+
     @state_call
     def fetch_checkpoint_arrays(self) -> Mapping[str, np.ndarray]:
         """Return the arrays of the reported checkpoint."""
@@ -257,6 +262,22 @@ class WorkerApi(EvaluatorApi):
     @remote_call
     def train_as_replacement(self, endpoints: Sequence[Endpoint], speeds: tuple[float, ...]) -> None:
         """Compile, connect and train in place of a lost actor."""
+
+    @remote_call
+    def keep_states(self) -> str | None:
+        """Keep each worker's state with every commit from now on; return the problem if there is no room for that."""
+
+    @remote_call
+    def stop_keeping_states(self) -> None:
+        """Take back `keep_states`."""
+
+    @remote_call
+    def measure_parameter_age(self) -> float | None:
+        """Return the seconds since a hosted worker last completed an exchange; None if none has."""
+
+    @state_call
+    def fetch_latest_parameters(self) -> Params:
+        """Return that worker's parameters after that exchange."""
 
     @remote_call
     def upload_snapshots(self) -> None:

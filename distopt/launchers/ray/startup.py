@@ -133,7 +133,7 @@ def place_actors(
 
     other_worker_nodes = {node for own in team_nodes for node in own} - {nodes.driver}
     other_server_nodes = {spec.node for spec in specs} - {nodes.driver}
-    asks_for_checkpoints = experiment.spec.limits.takes_checkpoints
+    asks_for_checkpoints = experiment.spec.limits.checkpoints.is_asked
     experiment = plan_recovery(experiment, mode_class.restarts or bool(other_server_nodes & other_worker_nodes))
     pool.change_experiment(experiment)
     require_same_versions(ray, other_worker_nodes | other_server_nodes, waiter.resolve)
@@ -145,14 +145,14 @@ def place_actors(
     client = mode_class.choose_client(experiment, nodes)
     teams = [pool.create_team(workers, client, servers, sender) for workers in planned.hosted]
     evaluator = None
-    if experiment.evaluation.goals or experiment.spec.limits.takes_checkpoints:
+    if experiment.evaluation.goals or experiment.spec.limits.checkpoints.is_asked:
         evaluator = teams[0].actors[0] if planned.evaluates_on_worker else pool.create_evaluator()
         warnings += warn_of_shared_gpu(experiment, planned)
     waiter.resolve(pool.end_reuse())
     placement = _check_placement(experiment, nodes.driver, servers, teams, waiter)
     if placement.spans_nodes:
         warnings += mode_class.list_extra_traffic(experiment)
-        if experiment.spec.limits.takes_checkpoints and not asks_for_checkpoints:
+        if experiment.spec.limits.checkpoints.is_asked and not asks_for_checkpoints:
             warnings.append(RESTART_TRAFFIC)
     return PlacedActors(pool, mode_class(experiment, servers), client, teams, evaluator, placement, epoch, warnings)
 
@@ -169,7 +169,8 @@ def make_server_setup(experiment: Experiment, epoch: int, planned: Layout | None
         spec=experiment.spec,
         source=experiment.source,
         shapes=shapes(experiment),
-        state_shapes=local_state.layout(experiment),
+        state_shapes=local_state.checkpoint_layout(experiment),
+        slot_shapes=local_state.slot_layout(experiment),
         step_limits=budget.own_limits.steps.tolist(),
         stop_policy=StopPolicy(experiment.spec.limits.stop, shared_steps=budget.shared_steps),
         last_round_sizes=round_sizes,

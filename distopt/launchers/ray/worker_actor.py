@@ -29,6 +29,7 @@ from distopt.records import Row
 from distopt.rules import Params
 from distopt.runs.provenance import peak_memory
 from distopt.system import process
+from distopt.system.files.scratch import NoRoom
 from distopt.training import building
 from distopt.training.checks import capacity
 from distopt.training.evaluation.evaluator import Evaluator
@@ -197,6 +198,32 @@ class WorkerService(EvaluatorService):
 
         self._replacing = self._replacing or asyncio.ensure_future(run_stages())
         await asyncio.shield(self._replacing)
+
+    @serves(WorkerApi.keep_states)
+    async def keep_states(self) -> str | None:
+        """Let the workers keep their states; return the problem if there is no room for these."""
+        try:
+            await asyncio.to_thread(self._loop.client.keep_states)
+        except NoRoom as error:
+            return str(error)
+        return None
+
+    @serves(WorkerApi.stop_keeping_states)
+    def stop_keeping_states(self) -> None:
+        """Take back `keep_states`."""
+        self._loop.client.stop_keeping_states()
+
+    @serves(WorkerApi.measure_parameter_age)
+    def measure_parameter_age(self) -> float | None:
+        """Return the seconds since the latest exchange."""
+        latest = self._loop.latest
+        return time.perf_counter() - latest.adopted_at if latest else None
+
+    @serves(WorkerApi.fetch_latest_parameters)
+    def fetch_latest_parameters(self) -> Params:
+        """Return the parameters after the latest exchange."""
+        assert self._loop.latest, "the driver has asked for their age"
+        return jax.tree.map(np.array, self._loop.latest.params)
 
     @serves(WorkerApi.upload_snapshots)
     async def upload_snapshots(self) -> None:

@@ -4,6 +4,7 @@ import threading
 import time
 from collections.abc import Sequence
 from functools import partial
+from typing import NamedTuple
 
 import jax
 import jax.numpy as jnp
@@ -13,6 +14,7 @@ from distopt.launchers.ray.control.client import Client, ClientParts, Ended, Pen
 from distopt.launchers.ray.protocol import NO_COMMIT, Assignment, StepRange
 from distopt.launchers.ray.stalls import Stall, StallTimer
 from distopt.launchers.ray.team.members import DECISIONS
+from distopt.rules import Params
 from distopt.rules.windows import WhenFree
 from distopt.training.plan.shapes import shapes, traffic
 from distopt.training.server.messages import Delivery
@@ -23,6 +25,13 @@ from distopt.training.worker.state import FinishedWindow, WorkerState
 from distopt.trees import fetched
 
 TIMED_WINDOWS = 5  # by which a worker's speed is measured
+
+
+class LatestParameters(NamedTuple):
+    """What a worker has after an exchange: in most methods, the center."""
+
+    params: Params
+    adopted_at: float  # by `perf_counter`
 
 
 class WorkerLoop:
@@ -42,6 +51,7 @@ class WorkerLoop:
         self._timers = {worker: StallTimer(worker, timeout_s, compile_s) for worker in parts.setup.workers}
         #: of the workers that do not train right now; in a variable, an old state would stay alive during a window
         self.idle_states: dict[int, WorkerState] = {}
+        self.latest: LatestParameters | None = None  # of any hosted worker, in case the server is lost
         if self._sender.is_restarted:
             self._warm_up_restoring()
         else:
@@ -148,6 +158,7 @@ class WorkerLoop:
             finished = finished._replace(message=self._team.gather(finished.message))
             state, must_stop = self.client.exchange(commit, finished)
             del finished  # the next window needs its memory
+            self.latest = LatestParameters(state.params, time.perf_counter())
             if self._experiment.method.schedule or self._experiment.budget.is_shared:
                 itinerary.progress = self._team.broadcast(DECISIONS, self.client.progress[worker])
             is_done = commit.last or must_stop

@@ -22,6 +22,7 @@ from distopt.runner.executor.inputs import listing
 from distopt.runner.executor.protocol import NodeApi
 from distopt.runner.finished import Past
 from distopt.runs import checkpoints
+from distopt.runs.recorder import unfinished
 from distopt.runs.stops import Stop
 from distopt.system.files import transfer
 from distopt.system.files.bundle import Bundle
@@ -32,6 +33,7 @@ from distopt.training.plan import loading
 
 UNUSED_S = 7 * 24 * 3600  # after which a node's copies of a driver's files are removed
 ABANDONED_S = 60  # the same for the folder of an actor that was killed
+SUMMARY = "summary.json"  # which marks a run as finished
 
 
 class Node(Service):
@@ -51,7 +53,7 @@ class Node(Service):
         self._thread.submit(self._contexts.enter_context, loading.reusing(configuration.contents))
         self._data: dict[Any, Any] = {}  # the last data set, by its reference
         self._messages: Iterator[transfer.Message] = iter(())
-        self._checkpoints: set[Path] = set()  # that the driver has
+        self._sent: set[Path] = set()  # the checkpoints and summaries that the driver has
 
     @serves(NodeApi.where)
     def where(self) -> tuple[str, str]:
@@ -92,14 +94,24 @@ class Node(Service):
 
     @serves(NodeApi.make)
     async def make(self, configs: Sequence[Mapping[str, Any]], data: Sequence[Any]) -> Made:
-        """Make runs together; `send` hands over their folders. That of a run to resume was received just before."""
+        """Make runs together; `send` hands over their folders. Those of runs to resume were received just before."""
         shutil.rmtree(self._output, ignore_errors=True)
         self._output.mkdir()
-        resume = configs[0]["resume"] and str(self._incoming.rename(self._output / "resumed"))
-        here = [{**config, "output": str(self._output), "resume": resume} for config in configs]
+        self._sent = set()
+        here = [self._place_run(index, config) for index, config in enumerate(configs)]
         made = await asyncio.wrap_future(self._thread.submit(self._train, here, data))
         runs = [run if isinstance(run, Stop | None) else Past(run.folder, run.status, "") for run in made.runs]
         return made._replace(runs=runs)
+
+    def _place_run(self, index: int, config: Mapping[str, Any]) -> dict[str, Any]:
+        """Return a run's configuration with an output of its own, and move the folder that it resumes there."""
+        output = self._output / str(index)
+        output.mkdir()
+        if not config["resume"]:
+            return {**config, "output": str(output)}
+        resumed = (self._incoming / str(index)).rename(output / "resumed")
+        self._sent |= _list_milestones(resumed)
+        return {**config, "output": str(output), "resume": str(resumed)}
 
     def _train(self, configs: Sequence[dict[str, Any]], data: Sequence[Any]) -> Made:
         self._data = {each: self._data[each] if each in self._data else ray.get(each) for each in data}
@@ -112,18 +124,19 @@ class Node(Service):
         self._interrupt.requested = True
 
     @serves(NodeApi.snapshot)
-    def snapshot(self) -> Path | None:
-        """Return a copy of the running run's folder if it has a new checkpoint. Hard links outlast what it removes."""
-        found = {*self._output.glob(f"*/{checkpoints.FOLDER}/[!.]*.json")}
-        if found <= self._checkpoints:
+    def snapshot(self, index: int) -> Path | None:
+        """Return a copy of a run's folder if it has a new checkpoint, or has just finished."""
+        folder = next((self._output / str(index)).glob("[!.]*"), None)
+        found = _list_milestones(folder) if folder else set()
+        if folder is None or found <= self._sent:
             return None
         shutil.rmtree(self._outgoing, ignore_errors=True)
-        ignored = shutil.ignore_patterns(".*", "summary.json")  # which would mark it as finished
-        try:
-            shutil.copytree(min(found).parents[1], self._outgoing, ignore=ignored, copy_function=_link)
+        ignored = [".*"] if folder / SUMMARY in found else [".*", SUMMARY]
+        try:  # hard links outlast what the run removes later
+            shutil.copytree(folder, self._outgoing, ignore=shutil.ignore_patterns(*ignored), copy_function=_link)
         except OSError:  # the run has removed a file meanwhile
             return None
-        self._checkpoints = found
+        self._sent |= found
         return self._outgoing
 
     @serves(NodeApi.send)
@@ -137,6 +150,11 @@ class Node(Service):
     def close(self) -> None:
         """Remove this actor's files."""
         shutil.rmtree(self._home, ignore_errors=True)
+
+
+def _list_milestones(folder: Path) -> set[Path]:
+    """Return the files of a run that are written last for a checkpoint, or for its end."""
+    return {*folder.glob(f"{checkpoints.FOLDER}/[!.]*.json"), *([] if unfinished(folder) else folder.glob(SUMMARY))}
 
 
 def _link(source: str, target: str) -> None:

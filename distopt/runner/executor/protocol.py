@@ -43,8 +43,8 @@ class NodeApi(ActorApi):
         """Let the runs save what there is and end."""
 
     @remote_call
-    def snapshot(self) -> Path | None:
-        """Return a copy of the running run's folder if it has a new checkpoint."""
+    def snapshot(self, index: int) -> Path | None:
+        """Return a copy of the folder of one of the runs if it has a new checkpoint, or has just finished."""
 
     @remote_call
     def send(self, folder: Path | None = None) -> transfer.Message | None:

@@ -15,7 +15,6 @@ from distopt.runner.executor.inputs import Order, Orders, listing, mirrored
 from distopt.runner.executor.outputs import Destination, restored
 from distopt.runner.executor.protocol import NodeApi
 from distopt.runner.executor.scheduler import Lost
-from distopt.runs import checkpoints
 from distopt.runs.results import Run
 from distopt.runs.stops import Stop
 from distopt.settings import changed
@@ -24,7 +23,7 @@ from distopt.system.files.bundle import Bundle
 from distopt.system.files.rescue import retry_write
 from distopt.system.files.untrusted import reason
 
-SYNC_S = 5.0  # between two looks for a new checkpoint
+SYNC_S = 5.0  # between two looks for new checkpoints and finished runs
 CLOSE_S = 5.0
 
 
@@ -77,9 +76,10 @@ class Actor:
                 return Made([explain_failure(error)] * len(jobs))
             configs, originals = self._supply(order)
             running = self._handle.make.submit(configs, order.data)
-            while checkpoints.wanted(configs[0]) and not wait_for_all([running], SYNC_S):
-                if snapshot := self._handle.snapshot.submit().get():  # a run with checkpoints trains alone
-                    self._fetch(snapshot, places[0], originals)
+            while not wait_for_all([running], SYNC_S):
+                for index, place in enumerate(places):
+                    if snapshot := self._handle.snapshot.submit(index).get():
+                        self._fetch(snapshot, place, originals)
             made = running.get()
             runs: list[Run | Stop | None] = []
             for place, run in zip(places, made.runs, strict=True):
@@ -103,8 +103,10 @@ class Actor:
             if root := self._copy(path):
                 changes[key] = f"{root}/{mirrored(path)}"
                 originals |= {changes[key]: path, root: ""}
-        if folder := order.configs[0]["resume"]:
-            self._upload(transfer.below(Path(folder)))
+        for index, config in enumerate(order.configs):
+            if config["resume"]:
+                files = transfer.below(Path(config["resume"]))
+                self._upload({f"{index}/{name}": path for name, path in files.items()})
         return [changed(config, changes) for config in order.configs], originals
 
     def _copy(self, path: str) -> str:

@@ -15,7 +15,7 @@ from distopt.analysis.tuning.tuned import Trial
 from distopt.errors import DistoptError
 from distopt.runner.executor.interface import Interrupted, current
 from distopt.runner.progress import current_progress
-from distopt.runner.sweep import FEW, NOT_STARTED, End, Sweep
+from distopt.runner.sweep import FEW, End, Sweep
 from distopt.runs import results
 from distopt.runs.results import Run
 from distopt.schema.costs import COSTS, TIME
@@ -77,7 +77,7 @@ class Scorer:
 
     def _make(self, sweep: Sweep, configs: Sequence[tuple[str, DictConfig]]) -> list[End]:
         ends = sweep.run(configs)
-        if any(end.status in ("interrupted", NOT_STARTED) for end in ends):
+        if sweep.is_interrupted:
             raise Interrupted
         return ends
 

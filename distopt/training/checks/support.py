@@ -7,7 +7,8 @@ from distopt.errors import ConfigError
 from distopt.rules import DistributedOptimizer, modes
 from distopt.rules.modes import ModeName
 from distopt.rules.synchrony import Synchrony
-from distopt.settings import flat
+from distopt.runs.checkpoint_plan import AUTO
+from distopt.settings import changed, flat
 
 
 class Feature(NamedTuple):
@@ -40,7 +41,9 @@ class Conflict(NamedTuple):
 
 ON_LOSS = "launcher.on_worker_loss"
 FEATURES = {
-    "checkpoints": Feature("checkpoint.every=5", dict.fromkeys(("checkpoint.every", "checkpoint.seconds", "resume"))),
+    "checkpoints": Feature(
+        "checkpoint.every=5", dict.fromkeys(("checkpoint.every", "checkpoint.seconds")), lambda value: value != AUTO
+    ),
     "replacement": Feature(f"{ON_LOSS}=replace", {ON_LOSS: "fail"}, {"replace"}.__contains__),
     "shrinking": Feature(f"{ON_LOSS}=continue", {ON_LOSS: "fail"}, {"continue"}.__contains__),
     "skipping": Feature("on_bad_commit=drop", {"on_bad_commit": "stop"}),
@@ -220,6 +223,11 @@ def conflicts(config: Mapping[str, Any], synchrony: Synchrony) -> list[str]:
         for feature in (*conflict.excludes, *(conflict.simulated if real else ()))
         if (off := _find_remedy(given, feature))
     ]
+
+
+def allows_checkpoints(config: Mapping[str, Any], synchrony: Synchrony) -> bool:
+    """Return whether a run that is not refused can take checkpoints."""
+    return conflicts(changed(config, {"checkpoint.every": 1}), synchrony) == conflicts(config, synchrony)
 
 
 def _find_remedy(given: Mapping[str, Any], feature: Feature) -> dict[str, Any]:

@@ -42,6 +42,7 @@ class Delivery(NamedTuple):
     partner: int | None = None  # the neighbour that its worker meets, −1 if none is left; None: it meets nobody
     bytes_down: int = 0  # size of the answer
     server_s: float = 0.0  # of the server's work on it, if that is known beforehand
+    has_state: bool = True  # False: its worker has kept no copy of its state, so no checkpoint can follow it
 
 
 class CommitOrigins(NamedTuple):

@@ -268,13 +268,14 @@ def test_a_history_holds_a_worker_back_rather_than_lose_the_last_complete_round(
     states = [WorkerState(np.full(2, number, np.float32), (), (), ()) for number in range(6)]
     wire = Wire(states[0])
     kept = history.History([0], wire, lead=2)
+    kept.reserve_states()
     for number in (1, 2):
-        kept.add(0, number, states[number])
+        kept.add(0, number, states[number], is_whole=True)
     kept.advance(2)
     for number in (3, 4):
-        kept.add(0, number, states[number])
+        kept.add(0, number, states[number], is_whole=True)
     with futures.ThreadPoolExecutor() as threads:
-        too_far = threads.submit(kept.add, 0, 5, states[5])
+        too_far = threads.submit(kept.add, 0, 5, states[5], is_whole=True)
         futures.wait([too_far], timeout=0.1)
         kept.close()
     assert isinstance(too_far.exception(), Ended)

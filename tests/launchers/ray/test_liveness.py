@@ -64,7 +64,7 @@ def test_silence_counts_as_loss_and_cannot_be_broken(signals, clock):
     del actor.answers["ping"]
     clock[0] += TIMEOUT + 2
     [(_, failure)] = monitor.collect_failures(0)
-    assert failure == ("silent for launcher.timeout=60 seconds", False)
+    assert failure == ("silent for launcher.timeout=60 seconds", False, False)
     assert actor.is_killed
     assert signals == [(4711, signal.SIGKILL)]
 

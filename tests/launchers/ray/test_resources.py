@@ -10,13 +10,10 @@ from pathlib import Path
 import psutil
 import pytest
 
-from distopt.config import compose, validate
 from distopt.errors import DistoptError
-from distopt.launchers.ray import launch
 from distopt.launchers.ray.hosts import local_cluster
 from distopt.runs import results
 from distopt.runs.recorder import RESERVED
-from distopt.training.building import build
 from scripts.tools.processes import LIMIT_S, Launched
 
 RUN = ("run", "launcher=ray", "workers=2", "name=run", "epochs=null", "evaluate.points=1", "output=results")
@@ -24,12 +21,6 @@ BOOTH = (*RUN, "model=booth", "dataset=none", "local=sgd", "local.learning_rate=
 SECRET = "a-secret-that-nobody-may-keep"
 
 pytestmark = pytest.mark.ray
-
-
-def test_without_a_budget_nobody_takes_over_from_a_lost_worker() -> None:
-    words = ["launcher.on_worker_loss=continue", "stop.updates=10"]
-    found = [launch.check(build(validate(compose([*words, f"epochs={epochs}"])))) for epochs in ("null", "1")]
-    assert ["nobody takes over" in " ".join(warnings) for warnings in found] == [True, False]
 
 
 def listening(processes: list[psutil.Process]) -> set[str]:

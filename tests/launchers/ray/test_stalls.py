@@ -140,18 +140,29 @@ def test_a_stalled_worker_is_warned_of_and_does_not_hold_up_a_stop(tmp_path, mon
     warnings = []
     monkeypatch.setattr(ActiveRun, "warn", lambda run, warning: warnings.append(warning))
     monkeypatch.setattr("distopt.system.signals.Interrupt.__call__", lambda _: "stalled" in " ".join(warnings))
-    run = distopt.run(f"{TASK} optimizer=diloco", output=tmp_path)
+    run = distopt.run(f"{TASK} optimizer=diloco launcher.on_stall=warn", output=tmp_path)
     assert any(each.startswith("worker 1 on host 127.0.0.1 is stalled: its window takes over") for each in warnings)
     assert run.commits["update"].max() == 2
     same_center(run, distopt.run(f"{TASK} optimizer=diloco stop.updates=2", output=tmp_path))
 
 
 @pytest.mark.threads
-def test_a_setting_turns_a_stall_into_a_loss(tmp_path, monkeypatch, jam):
+def test_by_default_a_stall_ends_the_run_with_a_checkpoint(tmp_path, monkeypatch, jam):
+    words = f"{TASK} optimizer=diloco"
+    undisturbed = distopt.run(words, output=tmp_path)
+    jam_third_window(monkeypatch, jam)
+    assert "worker 1 is stalled" in distopt.run(words, output=tmp_path).info["reason"]
+    resumed = distopt.run(words, output=tmp_path)
+    assert [entry["update"] for entry in resumed.info["resumed"]] == [2]
+    same_center(resumed, undisturbed)
+
+
+@pytest.mark.threads
+def test_a_stalled_worker_can_be_replaced(tmp_path, monkeypatch, jam):
     words = f"{TASK} optimizer=diloco launcher.on_worker_loss=replace"
     undisturbed = distopt.run(words, output=tmp_path)
     jam_third_window(monkeypatch, jam)
-    run = distopt.run(f"{words} launcher.on_stall=lose", output=tmp_path)
+    run = distopt.run(words, output=tmp_path)
     assert run.events[["worker", "kind"]].to_numpy().tolist() == [[1, "lost"], [1, "replaced"]]
     assert run.events["reason"][0].startswith("worker 1 is stalled")
     same_center(run, undisturbed)
@@ -183,7 +194,7 @@ def test_a_stuck_collective_on_stuck_devices_still_ends_with_a_model(tmp_path, m
     ]:
         monkeypatch.setattr(service, call, wraps(getattr(service, call))(lambda *given: wait_for_ever(*given)))
     words = f"{TASK} optimizer=diloco evaluate.every=3"
-    run = distopt.run(f"{words} launcher.exchange=allreduce launcher.on_stall=lose", output=tmp_path)
+    run = distopt.run(f"{words} launcher.exchange=allreduce", output=tmp_path)
     assert run.status == "failed"
     assert "its collective, which all workers have entered" in run.info["reason"]
     assert run.events[["worker", "kind"]].to_numpy().tolist() == [[0, "lost"]]

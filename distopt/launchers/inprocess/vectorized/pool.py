@@ -31,6 +31,7 @@ from distopt.launchers.inprocess.vectorized.turns import Stretches, Turn
 from distopt.records import News, Watch
 from distopt.rules import Evaluated, Params
 from distopt.rules.windows import WhenFree
+from distopt.runs.checkpoints import pack, unpack
 from distopt.system import process
 from distopt.training.pipeline import numbers
 from distopt.training.pipeline.numbers import joined
@@ -167,13 +168,23 @@ class Pool:
         held = [leaf.addressable_data(0) for leaf in jax.tree.leaves(self._fleet)]
         return tree_bytes(held) // len(self._replicas)
 
-    def save(self) -> dict[str, Any]:
-        """Return the arrays of all workers and servers; no request may be open."""
+    def save(self, run: int) -> dict[str, Any]:
+        """Return the arrays of a run's workers and server, as if it had the pool alone; it may have no open request."""
+        saved = self._list_saved_arrays()
+        runs = len(self._replicas)
+        return saved if runs == 1 else _read_run(self._devices.whole(saved), np.int32(run), runs)
+
+    def _list_saved_arrays(self) -> dict[str, Any]:
         return {"fleet": self._devices.trimmed(self._fleet), "central": self._central._replace(before=None)}
 
-    def load(self, arrays: Mapping[str, np.ndarray]) -> None:
+    def load(self, run: int, arrays: Mapping[str, np.ndarray]) -> None:
         """Restore what `save` returned, from its arrays by name; it may have been on another number of devices."""
-        saved = self._devices.load(self.save(), arrays)
+        like = self._list_saved_arrays()
+        if len(self._replicas) > 1:
+            own = unpack(self.save(run), arrays)
+            like = _write_run(self._devices.whole(like), np.int32(run), own)
+            arrays = pack(like)
+        saved = self._devices.load(like, arrays)
         self._fleet, self._central = saved["fleet"], saved["central"]._replace(before=self._central.before)
 
     def request_windows(self, run: int, windows: Iterable[tuple[Itinerary, int]]) -> None:

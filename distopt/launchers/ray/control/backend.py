@@ -9,8 +9,9 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from distopt.errors import listed
 from distopt.launchers.ray.control.ending import Ending
-from distopt.launchers.ray.control.gate import CommitGate
+from distopt.launchers.ray.control.gate import CommitGate, wait_until
 from distopt.launchers.ray.control.journal import Journal
 from distopt.launchers.ray.control.local_state import LocalStates
 from distopt.launchers.ray.control.membership import Members
@@ -20,6 +21,7 @@ from distopt.launchers.ray.transport.link import Actor
 from distopt.records import Checkpoint, Row
 from distopt.rules import DistributedOptimizer, Params
 from distopt.runs.stops import DONE, Cause, Stop
+from distopt.system.terminal import run_warnings
 from distopt.training.server.messages import Applied, Delivery, Diverged, Misfit
 from distopt.training.server.server import Server
 
@@ -61,6 +63,7 @@ class Backend:
         self.members = parts.members
         self.server_hosts: dict[int, str] = {}  # by rank, from `connect` on if there are several
         self._unrecorded: UnrecordedUpdate | None = None
+        self._last_stateless: dict[int, int] = {}  # by worker, its last commit for which it has kept no state
 
     # Start-up
 
@@ -102,8 +105,11 @@ class Backend:
                 return True
             if local_state is not None:
                 self.keep_local_state(commit, local_state)
+            if not commit.has_state:
+                self._last_stateless[commit.worker] = max(commit.sequence, self._last_stateless.get(commit.worker, 0))
             if not self.gate.holds(commit):
                 return True
+            self.journal.begin_pause()
             await self.gate.wait_until_open()
         return False
 
@@ -162,7 +168,7 @@ class Backend:
         except Diverged as error:
             self.ending.halt(Stop(Cause.DIVERGENCE, str(error)))
             return
-        self.record_commits([row | {"server_s": server_s} for row in rows])
+        self.record_commits([self.journal.deduct_pause(row) | {"server_s": server_s} for row in rows])
         self.journal.samples += applied.samples
         if applied.deliveries and self.journal.cadence.due(applied.version, self.journal.update_time_s):
             self.take_snapshot()
@@ -206,6 +212,38 @@ class Backend:
 
     # Checkpoints
 
+    async def wait_for_states(self) -> None:
+        """Let training go on until the workers, which were asked to, have kept their states at their last commits."""
+        await wait_until(lambda: self.ending.has_ended or not any(map(self._is_stateless, self._last_stateless)))
+
+    def _is_stateless(self, worker: int) -> bool:
+        return self._needs_state(worker) and self._last_stateless.get(worker, -1) >= self.server.applied[worker]
+
+    def _needs_state(self, worker: int) -> bool:
+        """Return whether a worker would continue from a checkpoint with the state of its last commit."""
+        has_work_left = worker in self.server.active or worker in self.server.pending
+        starts_afresh = worker in self.server.refused and self.setup.spec.execution.faults.resets_refused_workers
+        return has_work_left and not starts_afresh
+
+    def require_states(self) -> None:
+        """Raise RuntimeError if a checkpoint would lack states. After a failure, inner optimizers may start afresh."""
+        lost = [
+            str(worker)
+            for worker in self.setup.own_workers or range(self.setup.workers)
+            if self.local_states.lacks(worker, self.server.applied[worker])
+            and (self._needs_state(worker) if self.ending.has_ended else self._is_stateless(worker))
+        ]
+        if not lost:
+            return
+        workers = f"workers {listed(lost, 8)}"
+        if not self.ending.has_ended or self.local_states.has_more_than_optimizer:
+            raise RuntimeError(f"the states of {workers} are missing")
+        run_warnings.add(f"the last checkpoint lacks the inner optimizers of {workers}: they start afresh")
+
+    async def cut_after_failure(self) -> Sequence[Checkpoint]:
+        """Do as `pause_at_cut` once a worker's failure has ended training; raises RuntimeError if there is no cut."""
+        return await self.pause_at_cut()
+
     async def pause_at_cut(self) -> Sequence[Checkpoint]:
         """Pause at a consistent cut, and return the states of the other servers there."""
         self.gate.close()
@@ -213,6 +251,7 @@ class Backend:
 
     def resume_after_cut(self) -> None:
         """Continue after a checkpoint, which may have been cancelled."""
+        self.journal.end_pause()
         self.gate.open()
 
     def save(self) -> tuple[Arrays, Numbers]:

@@ -1,13 +1,17 @@
-"""Consistent checkpoints in every mode: new commits wait until the backend is at a cut and its state is copied."""
+"""Consistent checkpoints in every mode: new commits wait until the backend is at a cut and its state is copied.
+
+For an automatic checkpoint they wait on, off the clock, until the driver has evaluated the snapshots and written it.
+"""
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 import numpy as np
 
 from distopt.launchers.ray.control.backend import Backend
 from distopt.launchers.ray.control.ending import Ending
+from distopt.launchers.ray.control.gate import wait_until
 from distopt.launchers.ray.control.journal import Journal
 from distopt.launchers.ray.control.server_state import copy_state, join_states, restore_state
 from distopt.launchers.ray.protocol import JournalPosition, Report, ServerApi
@@ -15,7 +19,7 @@ from distopt.launchers.ray.remote import serves
 from distopt.launchers.ray.transport.link import describe_failure
 from distopt.records import Checkpoint
 from distopt.runs import checkpoints
-from distopt.runs.stops import Stop
+from distopt.runs.stops import Cause, Stop
 from distopt.system.terminal import run_warnings
 
 
@@ -34,6 +38,7 @@ class Checkpointer:
         self._backend = backend
         self._journal = journal
         self._ending = ending
+        self._is_automatic = backend.setup.spec.limits.checkpoints.is_automatic
         self._task: asyncio.Future[None] | None = None
         self._cut: Cut | None = None  # until the driver has it
         self._stop_afterwards: Stop | None = None
@@ -50,6 +55,17 @@ class Checkpointer:
             self._requested_at_s = self._journal.read_clock()
             self._task = asyncio.ensure_future(self._take_checkpoint())
             self._task.add_done_callback(self._resume_training)
+
+    @serves(ServerApi.take_last_checkpoint)
+    async def take_last(self) -> None:
+        """Take a checkpoint of what a worker's failure has left, or warn that there is none."""
+        self._backend.record_last_update()
+        if self._backend.version <= self._last_update or self._ending.is_caused_by(Cause.DIVERGENCE):
+            return
+        try:
+            self._keep_cut(await self._backend.cut_after_failure())
+        except Exception as error:  # of any other process; the model is still to be saved
+            self._skip(error)
 
     def cancel(self) -> None:
         """Give up the checkpoint under way."""
@@ -76,22 +92,30 @@ class Checkpointer:
         self._last_update = state.update
 
     async def _take_checkpoint(self) -> None:
-        other_states = await self._backend.pause_at_cut()
+        await self._backend.wait_for_states()
+        self._keep_cut(await self._backend.pause_at_cut())
+        if self._is_automatic:
+            await wait_until(lambda: self._cut is None or self._stop_afterwards is not None)
+
+    def _keep_cut(self, other_states: Sequence[Checkpoint]) -> None:
         own_state = copy_state(self._backend)
-        if own_state.update <= self._last_update or not self._ending.is_sound:
+        if own_state.update <= self._last_update or self._ending.is_caused_by(Cause.DIVERGENCE):
             return
         checkpoint = join_states(own_state, other_states)
         self._cut = Cut(checkpoint, self._journal.position, len(self._journal.snapshots))
         self._last_update = checkpoint.update
 
+    def _skip(self, error: BaseException) -> None:
+        run_warnings.add(checkpoints.describe_failure(describe_failure(error)))
+        self.skipped_update = self._backend.version
+
     def _resume_training(self, task: asyncio.Future[None]) -> None:
         self._task = None
         if not task.cancelled() and (error := task.exception()):
-            run_warnings.add(checkpoints.describe_failure(describe_failure(error)))
-            self.skipped_update = self._backend.version
-        if self._stop_afterwards:
+            self._skip(error)
+        if self._stop_afterwards and not task.cancelled():  # else the driver asks again
             self._backend.request_stop(self._stop_afterwards)
-        elif not self._ending.has_ended:
+        elif not (self._ending.has_ended or self._is_automatic):
             paused_at_s = max(self._requested_at_s, self._journal.update_time_s)  # the cut may follow further updates
             self._journal.checkpoint_s += self._journal.read_clock() - paused_at_s
         self._backend.resume_after_cut()

@@ -90,7 +90,11 @@ class Client:
         }
         self._shapes = shapes(parts.experiment)
         self._synchrony = parts.experiment.method.optimizer.synchrony
-        self.state_wire = make_state_wire(parts.experiment)
+        self.state_wire = Wire(local_state.checkpoint_layout(parts.experiment))
+        self._has_state_slots = bool(local_state.slot_layout(parts.experiment))  # at a server on this node
+        is_needed = local_state.is_always_needed(parts.experiment) or self._sender.incarnation > 0
+        self._always_keeps_states = is_needed or not self.state_wire.payload_bytes
+        self._is_asked_for_states = False
         self._state_buffers: dict[tuple[int, int], np.ndarray] = {}  # by worker, for odd and even commits
         self._transfer_times: dict[str, list[list[float]]] | None = None  # by direction
         self.pending: dict[int, PendingReply] = {}  # by worker, with overlap
@@ -124,19 +128,45 @@ class Client:
             "down": probe_link(lambda size: transfer(None, size), channel.slot_sizes[DOWN]),
         }
 
+    def keep_states(self) -> None:
+        """Keep each worker's state with its commits, since a checkpoint is to follow; raises NoRoom."""
+        if self._team.leads and not self._always_keeps_states:
+            self._reserve_states()
+        self._is_asked_for_states = True
+
+    def stop_keeping_states(self) -> None:
+        """Take back `keep_states`."""
+        self._is_asked_for_states = False
+
+    @property
+    def _keeps_states(self) -> bool:
+        """Whether the next commit gets a copy of its worker's state."""
+        return self._always_keeps_states or self._is_asked_for_states
+
+    def _reserve_states(self) -> None:
+        """Make the buffers for the workers' states, so that no commit lacks the room; raises NoRoom."""
+        for worker in self._workers:
+            self._find_state_buffer(worker, 0)
+            self._find_state_buffer(worker, 1)
+
     def _write_local_state(self, state: object, worker: int, sequence: int) -> np.ndarray | None:
         """Write a worker's state into its slot at the first server, if any is kept; without slots return a buffer."""
         if not self.state_wire.payload_bytes:
             return None
-        if slots := self._channels[self._first_servers[worker]].slots:
+        slots = self._channels[self._first_servers[worker]].slots
+        if slots and self._has_state_slots:
             self.state_wire.write(state, slots.get(KEPT, worker, sequence))
             return None
+        buffer = self._find_state_buffer(worker, sequence)
+        self.state_wire.write(state, buffer)
+        return buffer
+
+    def _find_state_buffer(self, worker: int, sequence: int) -> np.ndarray:
         key = worker, sequence % 2
         if key not in self._state_buffers:
             size = self.state_wire.buffer_bytes
             storage = Scratch(in_memory=0 if spills(self._experiment.workers, size) else size)
             self._state_buffers[key] = storage.empty((size,))
-        self.state_wire.write(state, self._state_buffers[key])
         return self._state_buffers[key]
 
     def request_assignment(self, worker: int, sequence: int) -> Assignment | None:
@@ -194,5 +224,5 @@ class Client:
 
 
 def make_state_wire(experiment: Experiment) -> Wire:
-    """Return the layout of the state that a server keeps of each worker."""
-    return Wire(local_state.layout(experiment))
+    """Return the layout of the state in a server's slots."""
+    return Wire(local_state.slot_layout(experiment))

@@ -45,7 +45,7 @@ class Controller(Service):
         rules = build_rules(setup.source).optimizer
         server = backend_class.make_server(setup, rules)
         window = setup.spec.limits.window
-        self._journal = Journal()
+        self._journal = Journal(excludes_pauses=setup.spec.limits.checkpoints.is_automatic)
         self._ending = Ending()
         self._local_states = LocalStates(setup.state_shapes, setup.workers)
         self._members = Members(

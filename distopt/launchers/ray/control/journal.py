@@ -11,9 +11,13 @@ from distopt.training.plan.cadence import Cadence
 
 
 class Journal:
-    """Keeps rows until their reader has confirmed them, so that a repeated request gets them again."""
+    """Keeps rows until their reader has confirmed them, so that a repeated request gets them again.
 
-    def __init__(self) -> None:
+    Args:
+        excludes_pauses: whether the time for which a checkpoint holds up the workers is taken off the clock.
+    """
+
+    def __init__(self, *, excludes_pauses: bool = False) -> None:
         self.events: list[Row] = []
         self.snapshots = Snapshots()
         self.cadence = Cadence(None)  # says which updates get a snapshot
@@ -24,6 +28,10 @@ class Journal:
         self._commits: list[Row] = []  # that are not confirmed
         self._confirmed = 0
         self._clock_origin: float | None = None
+        self._excludes_pauses = excludes_pauses
+        self._paused_at_s: float | None = None
+        self._pause_s = 0.0  # of the last pause that was taken off the clock
+        self._deductions: dict[int, list[float]] = {}  # by worker, from the exchanges of its commits since then
 
     def start_clock(self, delay_s: float = 0.0) -> None:
         """Let the clock run after a delay, from the time of the last update: 0, unless a checkpoint was restored."""
@@ -34,6 +42,30 @@ class Journal:
         if self._clock_origin is None:
             return self.update_time_s
         return max(self.update_time_s, time.perf_counter() - self._clock_origin)
+
+    def begin_pause(self) -> None:
+        """Note that a checkpoint holds up a worker."""
+        if self._excludes_pauses and self._paused_at_s is None:
+            self._paused_at_s = self.read_clock()
+
+    def end_pause(self) -> None:
+        """Set the clock back to where the pause began, or to the last update since."""
+        if self._paused_at_s is None or self._clock_origin is None:
+            return
+        self._pause_s = self.read_clock() - max(self._paused_at_s, self.update_time_s)
+        self._clock_origin += self._pause_s
+        self._paused_at_s = None
+        self._deductions = {}
+
+    def deduct_pause(self, row: Row) -> Row:
+        """Return a commit's row without the last pause in `exchange_s`; one of a worker's next two rows has it."""
+        if not self._pause_s:
+            return row
+        deductions = self._deductions.setdefault(row["worker"], [])
+        if len(deductions) == 2:
+            return row
+        deductions.append(min(row["exchange_s"], self._pause_s - sum(deductions)))
+        return row | {"exchange_s": row["exchange_s"] - deductions[-1]}
 
     @property
     def position(self) -> JournalPosition:

@@ -1,4 +1,8 @@
-"""The local state of a worker at its last commit: it outlives the process, so the worker can start from it again."""
+"""The local state of a worker at its last commit: it outlives the process, so the worker can start from it again.
+
+A copy with every commit takes time. It is made if the user's settings need it, or if the state is small. Otherwise
+workers make copies only while the driver asks for them, shortly before an automatic checkpoint.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -13,17 +17,45 @@ from distopt.system.files import scratch
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import family, shared
 from distopt.training.worker.state import LocalState, WorkerState
+from distopt.trees import tree_bytes
+
+SMALL_BYTES = 2**21  # of a state whose copy takes less time than the calls of an exchange
+
+
+def is_always_needed(experiment: Experiment) -> bool:
+    """Return whether the user's settings need the state at every commit.
+
+    Where workers exchange with neighbours nobody takes over what a lost one has left to do.
+    """
+    faults = experiment.spec.execution.faults
+    is_unused = faults.on_worker_loss == "fail" or (faults.continues_without_workers and experiment.method.peering)
+    return experiment.spec.limits.checkpoints.is_asked or not is_unused
+
+
+def is_cheap(experiment: Experiment) -> bool:
+    """Return whether a run has checkpoints, and states that are small enough to be copied unasked."""
+    size = tree_bytes(checkpoint_layout(experiment))
+    is_small = size <= SMALL_BYTES and 2 * experiment.workers * size <= scratch.IN_MEMORY
+    return is_small and experiment.spec.limits.checkpoints.is_on
 
 
 def layout(experiment: Experiment) -> StateShapes:
-    """Return the shapes of what is kept of a worker; () if no worker would continue with it.
+    """Return the shapes of what the user's settings need of a worker at every commit; () if nothing."""
+    return checkpoint_layout(experiment) if is_always_needed(experiment) else ()
 
-    Where workers exchange with neighbours nobody takes over what a lost one has left to do. Of one that does so in
-    rounds the parameters are kept as well, as they were before its last window.
+
+def slot_layout(experiment: Experiment) -> StateShapes:
+    """Return the shapes of the state that a server's slots have room for; () if workers hold their own."""
+    return checkpoint_layout(experiment) if is_cheap(experiment) else layout(experiment)
+
+
+def checkpoint_layout(experiment: Experiment) -> StateShapes:
+    """Return the shapes of what a worker continues with; () if no worker ever would.
+
+    Of one that exchanges with neighbours in rounds the parameters are kept as well, as before its last window.
     """
-    faults = experiment.spec.execution.faults
-    unused = faults.on_worker_loss == "fail" or (faults.continues_without_workers and experiment.method.peering)
-    if unused and not experiment.spec.limits.uses_checkpoints:
+    limits = experiment.spec.limits
+    if not (limits.checkpoints.is_on or limits.resumed or is_always_needed(experiment)):
         return ()
 
     def initial() -> LocalState | WorkerState:
@@ -44,6 +76,15 @@ class LocalStates:
         self._like = like
         self._wire = Wire(like)
         self._held: list[dict[int, np.ndarray]] = [{} for _ in range(workers)]
+
+    @property
+    def has_more_than_optimizer(self) -> bool:
+        """Whether a state holds anything besides that of the inner optimizer."""
+        return isinstance(self._like, LocalState) and bool(jax.tree.leaves((self._like.model, self._like.rule)))
+
+    def lacks(self, worker: int, sequence: int) -> bool:
+        """Return whether a worker had a state at its commit number `sequence` that was not kept."""
+        return bool(self._wire.payload_bytes and sequence) and sequence not in self._held[worker]
 
     def put(self, worker: int, sequence: int, buffer: np.ndarray) -> None:
         """Keep what came with a worker's commit number `sequence`."""

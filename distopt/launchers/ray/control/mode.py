@@ -99,6 +99,10 @@ class Mode:
         """Give up lost workers; return whether they leave work undone."""
         return self.first_server.lose_workers(workers, incarnation, reason)
 
+    def needs_replacement_for_checkpoint(self, *, spans_nodes: bool) -> bool:
+        """Return whether only a new process in place of a lost worker can lead to a last checkpoint."""
+        return False
+
     def stop_surviving_servers(self, stop: Stop) -> None:
         """End training after the loss of a server; raises Lost unless the others have the whole center."""
         raise Lost("the center was lost with its server")

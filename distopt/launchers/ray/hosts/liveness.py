@@ -31,6 +31,11 @@ class ActorTeam(NamedTuple):
         """Its workers, for messages."""
         return f"workers {', '.join(map(str, self.workers))}"
 
+    def kill(self) -> None:
+        """End its actors."""
+        for actor in self.actors:
+            actor.kill()
+
 
 class Failure(NamedTuple):
     """Why an actor no longer trains."""
@@ -105,7 +110,10 @@ class WorkerMonitor:
         return [actor for _, actors in self._watched for actor in actors if actor.training]
 
     def collect_failures(self, wait_s: float) -> list[tuple[ActorTeam, Failure]]:
-        """Wait up to `wait_s` for the end of training; kill and return the teams that have failed."""
+        """Wait up to `wait_s` for the end of training; return the teams that have failed.
+
+        They are killed, unless they have raised an error: that may be the loss of a server, whose center they hold.
+        """
         wait_for_all((actor.training for actor in self._list_training() if actor.training), wait_s)
         failures = []
         still_training = []
@@ -113,8 +121,8 @@ class WorkerMonitor:
             if failure := self._check_team(actors):
                 failures.append((team, failure))
                 self._has_lost_team = True
-                for actor in team.actors:
-                    actor.kill()
+                if not failure.is_own_error:
+                    team.kill()
             elif any(actor.training for actor in actors):
                 still_training.append((team, actors))
         self._watched = still_training
@@ -197,12 +205,8 @@ class WorkerMonitor:
         if self.is_ending or (self.loses_stalled and stall.usual_s is not None):
             actor.kill_process()
             return Failure(f"worker {stall.worker} is stalled: {stall.describe()}")
-        remedy = "Ctrl-C saves the model"
-        if not self.loses_stalled:
-            remedy += ", and with launcher.on_stall=lose such a worker counts as lost"
-        sockets.warnings.add(
-            f"worker {stall.worker} on host {actor.answer.host} is stalled: {stall.describe()}; {remedy}"
-        )
+        problem = f"worker {stall.worker} on host {actor.answer.host} is stalled: {stall.describe()}"
+        sockets.warnings.add(f"{problem}; Ctrl-C saves the model")
         return None
 
     def _find_lost_actor(self, actors: Sequence[WatchedActor]) -> Failure | None:

@@ -18,7 +18,7 @@ def plan_recovery(experiment: Experiment, needs_restart: bool) -> Experiment:
     """Return the experiment that replaces workers by restarting all actors from a checkpoint, if it `needs_restart`."""
     if not (needs_restart and experiment.spec.execution.faults.replaces_workers):
         return experiment
-    if not experiment.spec.limits.takes_checkpoints:
+    if not experiment.spec.limits.checkpoints.is_asked:
         experiment = experiment.with_settings({"checkpoint.seconds": CHECKPOINT_S})
     execution = experiment.spec.execution
     execution = execution._replace(faults=execution.faults._replace(restarts_all=True))

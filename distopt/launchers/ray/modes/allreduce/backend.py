@@ -38,6 +38,14 @@ class UpdateTime(NamedTuple):
     samples: int
 
 
+class Counts(NamedTuple):
+    """What the coordinator has counted up to an update."""
+
+    of_server: Numbers
+    of_members: Numbers
+    time: UpdateTime
+
+
 class Coordinator(Backend):
     """Counts commits, plans the updates, and keeps what workers send for evaluations and checkpoints."""
 
@@ -55,6 +63,7 @@ class Coordinator(Backend):
         self._wants_checkpoint = False  # after the next update
         self._missing_states: set[int] | None = None  # the workers whose state a planned checkpoint lacks
         self._upload_problem: str | None = None  # why one of these will not come
+        self._counts: Counts | None = None  # before the last update, which a failure may keep from being made
         self.ending.add_listener(lambda _: self._plan_changed.set())
 
     @classmethod
@@ -92,9 +101,11 @@ class Coordinator(Backend):
         self._replicated = ReplicatedState(center, self.rules.server.init(center, self.setup.workers))
 
     @serves(CoordinatorApi.announce_commit)
-    async def announce_commit(self, commit: Delivery, completed: CompletedUpdate) -> UpdatePlan | None:
+    async def announce_commit(
+        self, commit: Delivery, completed: CompletedUpdate, local_state: np.ndarray | None = None
+    ) -> UpdatePlan | None:
         """Take a commit, wait for the others, and return the plan of their update."""
-        if not await self.admit(commit):
+        if not await self.admit(commit, local_state):
             return None
         self._confirm_update(completed)
         if self.is_new(commit):
@@ -129,6 +140,13 @@ class Coordinator(Backend):
         self._replicated = ReplicatedState((), ())
         self._unconfirmed_rows = []
 
+    def take_commit(self, commit: Delivery) -> Applied | None:
+        """Take a commit; before the first of a round, note the counts."""
+        if not self.server.pending:
+            time = UpdateTime(self.journal.update_time_s, self.journal.samples)
+            self._counts = Counts(super().save()[1], self.members.save(), time)
+        return super().take_commit(commit)
+
     def publish(self, applied: Applied, began: float) -> None:
         """Let all workers make an update, unless a commit is not finite."""
         super().publish(applied, began)
@@ -139,11 +157,13 @@ class Coordinator(Backend):
 
     def _plan_update(self, applied: Applied) -> None:
         update = applied.version
-        is_checkpointed = self._wants_checkpoint and not self.ending.has_ended
+        have_states = all(commit.has_state for commit in applied.deliveries)
+        is_checkpointed = self._wants_checkpoint and have_states and not self.ending.has_ended
         if is_checkpointed:
             self._wants_checkpoint = False
             self._missing_states = {self._uploader, *(commit.worker for commit in applied.deliveries)}
             self.gate.close()
+            self.journal.begin_pause()
         accepted = [commit for commit in applied.deliveries if commit.worker not in applied.refused]
         self._plans[update] = UpdatePlan(
             update=update,
@@ -205,12 +225,47 @@ class Coordinator(Backend):
         is_update_open = self._completed_update < self.version
         return not self.ending.has_ended or self.ending.is_caused_by(Cause.FAILURE) or is_update_open
 
+    @serves(CoordinatorApi.needs_last_state)
+    async def needs_last_state(self, worker: int, completed: CompletedUpdate) -> bool:
+        """Return whether training has failed, and a worker has the latest replicated state, which is not here."""
+        if not (self.setup.spec.limits.checkpoints.is_on and self.ending.is_caused_by(Cause.FAILURE)):
+            return False
+        if worker != self._uploader:
+            await self._uploads_ended.wait()
+        self._confirm_update(completed)
+        return completed.update == self._completed_update and not self._has_replicated_state
+
+    @serves(CoordinatorApi.store_last_state)
+    def store_last_state(self, update: int, shared: ReplicatedState) -> None:
+        """Take the replicated state after the last update that a worker has made."""
+        if update == self._completed_update:
+            self._replicated = shared
+
+    @property
+    def _has_replicated_state(self) -> bool:
+        return bool(jax.tree.leaves(self._replicated.center))
+
+    async def cut_after_failure(self) -> Sequence[Checkpoint]:
+        """Return to the last update that a worker has made."""
+        if not self._has_replicated_state:
+            raise RuntimeError("no worker has sent the last center")
+        if self._counts and self.version > self._completed_update:
+            super().load({"center": self.server.center, "state": ()}, self._counts.of_server)
+            self.members.load(self._counts.of_members)
+            self.journal.update_time_s, self.journal.samples = self._counts.time
+        self.require_states()
+        return ()
+
+    async def wait_for_states(self) -> None:
+        """Leave it to the plans."""
+
     async def pause_at_cut(self) -> Sequence[Checkpoint]:
         """Pause after the next update, and wait for the workers' states."""
         self._wants_checkpoint = True
         self._missing_states = None
         self._upload_problem = None
         await wait_until(lambda: self._missing_states == set() or self._upload_problem is not None)
+        self.journal.end_pause()  # the workers compute again, until their next commits wait
         if self._upload_problem:
             raise RuntimeError(self._upload_problem)
         return ()

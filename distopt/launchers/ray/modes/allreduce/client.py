@@ -15,6 +15,7 @@ import jax
 import numpy as np
 
 from distopt.launchers.ray.control.client import Client, ClientParts, Ended, PendingReply
+from distopt.launchers.ray.control.local_state import is_cheap
 from distopt.launchers.ray.control.snapshots import SnapshotOutbox
 from distopt.launchers.ray.modes.allreduce.protocol import CompletedUpdate, CoordinatorApi, UpdatePlan
 from distopt.launchers.ray.modes.allreduce.replicated_rule import ReplicatedRule
@@ -47,6 +48,7 @@ class AllReduceClient(Client):
         self._outbox = SnapshotOutbox(self._coordinator.store_snapshot, sends_at_once=True)
         self._completed = CompletedUpdate(0)
         self._has_next_collective = True
+        self._announces_states = False
         self._updating = threading.RLock()  # for the rule's state and the outbox
         self._collective_timer = StallTimer(
             self._worker, parts.setup.spec.execution.faults.timeout_s, is_collective=True
@@ -87,8 +89,12 @@ class AllReduceClient(Client):
 
         if endpoints[0].node == ray.get_runtime_context().get_node_id():
             self._coordinator.register_local_worker(self._worker)
+            self._announces_states = bool(self.state_wire.payload_bytes) and is_cheap(self._experiment)
         elif not self._experiment.evaluation.goals:
             self._outbox = SnapshotOutbox(self._coordinator.store_snapshot, sends_at_once=False)
+
+    def _reserve_states(self) -> None:
+        self._find_state_buffer(self._worker, 0)
 
     def request_assignment(self, worker: int, sequence: int) -> Assignment | None:
         """Return where the worker continues after a checkpoint, and take its center and the rule's state."""
@@ -108,7 +114,8 @@ class AllReduceClient(Client):
         pack_state = partial(self._write_local_state, finished.kept, commit.worker, 0)  # one buffer is enough
         if self._synchrony.overlap:
             # Packed now, since the next steps overwrite it.
-            local_state = pack_state()
+            commit = commit._replace(has_state=self._keeps_states or self._announces_states)
+            local_state = pack_state() if commit.has_state else None
             sending = self._sender_thread.submit(lambda: self._commit(commit, message, lambda: local_state)[1])
             self.pending[commit.worker] = PendingReply(sending)
             return self._replica.continue_without_reply(finished), False
@@ -124,12 +131,18 @@ class AllReduceClient(Client):
         commit = commit._replace(
             message=norm, columns={**commit.columns, **columns}, bytes_up=sent_bytes, bytes_down=sent_bytes
         )
-        announce = partial(self._coordinator.announce_commit, commit)
+        announce = partial(self._announce_commit, commit, pack_state)
         plan, reply = self._run_round(announce, message, counts=is_finite_commit(commit.measured["loss"], norm))
         self.progress[commit.worker] = plan.progress
         starts_over = commit.worker in plan.refused and self._experiment.spec.execution.faults.resets_refused_workers
         self._save_update(plan, None if starts_over else pack_state)
         return plan, reply
+
+    def _announce_commit(
+        self, commit: Delivery, pack_state: PackState, completed: CompletedUpdate
+    ) -> UpdatePlan | None:
+        local_state = np.array(pack_state()) if self._announces_states else None
+        return self._coordinator.announce_commit(commit, completed, local_state)
 
     def finish(self, worker: int, sequence: int, params: Params) -> None:
         """Wait for the last exchange, and take part in the rounds of those that are not done yet."""
@@ -177,9 +190,12 @@ class AllReduceClient(Client):
         raise Ended
 
     def upload_last_snapshots(self) -> None:
-        """Send the held snapshots, and the latest center unless the coordinator has it."""
+        """Send the held snapshots, and the latest center and the rule's state if the coordinator needs them."""
         with self._updating:
             self._outbox.flush()
+            if self._coordinator.needs_last_state(self._worker, self._completed):
+                with suppress(NoRoom, RuntimeError):  # the checkpoint is then skipped, with a warning
+                    self._coordinator.store_last_state(self._completed.update, jax.device_get(self._rule.replicated))
             while self._coordinator.needs_last_snapshot(self._worker, self._completed.update):
                 self._coordinator.store_snapshot(self._completed.update, self._rule.take_snapshot())
 

@@ -61,8 +61,13 @@ class CoordinatorApi(ServerApi):
         """Note that a worker is on the coordinator's node, so that its uploads need no network."""
 
     @remote_call
-    def announce_commit(self, commit: Delivery, completed: CompletedUpdate) -> UpdatePlan | None:
-        """Take a commit whose message is its norm, wait for the others, and return the plan; None: training is over."""
+    def announce_commit(
+        self, commit: Delivery, completed: CompletedUpdate, local_state: np.ndarray | None = None
+    ) -> UpdatePlan | None:
+        """Take a commit whose message is its norm, wait for the others, and return the plan; None: training is over.
+
+        A worker on the coordinator's node adds its state if that is small, so that it outlives the worker.
+        """
 
     @remote_call
     def join_next_update(self, sender: SenderId, worker: int, completed: CompletedUpdate) -> UpdatePlan | None:
@@ -81,6 +86,14 @@ class CoordinatorApi(ServerApi):
         self, worker: int, completed: CompletedUpdate, local_state: np.ndarray | None, shared: ReplicatedState | None
     ) -> None:
         """Take a worker's state for a checkpoint, and from the uploader the replicated state."""
+
+    @remote_call
+    def needs_last_state(self, worker: int, completed: CompletedUpdate) -> bool:
+        """Return whether a checkpoint after a failure lacks a worker's replicated state. The uploader goes first."""
+
+    @state_call
+    def store_last_state(self, update: int, shared: ReplicatedState) -> None:
+        """Take that state."""
 
     @state_call
     def fetch_restored_state(self) -> tuple[int, ReplicatedState]:

@@ -2,7 +2,8 @@
 
 from collections.abc import Sequence
 
-from distopt.launchers.ray.control.client import Client, make_state_wire
+from distopt.launchers.ray.control import local_state
+from distopt.launchers.ray.control.client import Client
 from distopt.launchers.ray.control.mode import Mode, NodeMap, ServerSpec
 from distopt.launchers.ray.hosts.calls import StartupWaiter
 from distopt.launchers.ray.hosts.host import RegistryHost
@@ -21,6 +22,7 @@ from distopt.records import Row
 from distopt.rules import Params
 from distopt.system.files.untrusted import in_words
 from distopt.training.plan.experiment import Experiment
+from distopt.trees import tree_bytes
 
 
 class Gossip(Mode):
@@ -51,12 +53,12 @@ class Gossip(Mode):
             )
             warnings += list_state_traffic(experiment)
         elif not _can_push(experiment):
-            state_bytes = make_state_wire(experiment).payload_bytes
+            state_bytes = tree_bytes(local_state.layout(experiment))
             state = f", and each commit carries {in_words(state_bytes)} of state" if state_bytes else ""
             warnings.append(
                 f"launcher.on_worker_loss={on_loss}: every round waits for the driver's node, which relays all "
                 f"messages and takes the evaluated replicas{state}; that takes time and is not in bytes_up. "
-                "To time the method alone, set launcher.on_worker_loss=fail and checkpoint.seconds"
+                "To time the method alone, set launcher.on_worker_loss=fail"
             )
         elif experiment.evaluation.goals:
             warnings.append(
@@ -74,6 +76,11 @@ class Gossip(Mode):
         addresses = waiter.gather([actor.open_inbox.submit() for actor in actors])
         peers = [Peer(actor.link.actor, address) for actor, address in zip(actors, addresses, strict=True)]
         waiter.gather([actor.connect_peers.submit(peers) for actor in actors])
+
+    def needs_replacement_for_checkpoint(self, *, spans_nodes: bool) -> bool:
+        """Return whether the registry has a lost worker's state, from which it must reach the others' round."""
+        has_states = bool(local_state.slot_layout(self.experiment)) and not spans_nodes
+        return has_states and not _has_meetings(self.experiment)
 
     def fetch_center(self, index: int) -> Params:
         """Return the mean of the replicas."""

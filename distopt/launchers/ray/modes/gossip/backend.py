@@ -75,8 +75,8 @@ class Registry(Backend):
         """Let the others go on without lost workers that nobody replaces; return whether they leave work undone."""
         leave_work = not self.ending.has_ended and not all(map(self._is_done, workers))
         self._unreplaced.update(newly_lost)
-        will_be_replaced = self._faults.replaces_workers and not self.ending.has_ended
-        if not (will_be_replaced or self._is_aborted):
+        may_return = not (self._faults.continues_without_workers or self.ending.has_ended)  # also from a checkpoint
+        if not (may_return or self._is_aborted):
             self._remove_from_graph(newly_lost)
         self._advance_ledger()
         return leave_work

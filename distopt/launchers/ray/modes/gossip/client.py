@@ -26,7 +26,8 @@ class WindowStart(NamedTuple):
     """Where a worker was before a window."""
 
     params: Params
-    state_payload: np.ndarray | None  # its whole state, if that goes to the registry by value
+    has_state: bool  # whether its whole state is kept
+    state_payload: np.ndarray | None  # that state, if it goes to the registry by value
 
 
 class MixingClient(Client):
@@ -80,14 +81,15 @@ class RoundClient(MixingClient):
 
     def begin_window(self, worker: int, sequence: int, state: WorkerState) -> None:
         """Give the registry a worker's whole state, for whoever replaces the worker."""
-        payload = self._write_local_state(state, worker, sequence)
-        self._window_starts[worker] = WindowStart(state.params, payload)
+        has_state = self._keeps_states or (self._has_state_slots and self._channel.slots is not None)
+        payload = self._write_local_state(state, worker, sequence) if has_state else None
+        self._window_starts[worker] = WindowStart(state.params, has_state, payload)
 
     def exchange(self, commit: Delivery, finished: FinishedWindow) -> tuple[WorkerState, bool]:
         """Publish the worker's message, wait for its turn, and mix it with those of the neighbours."""
         worker = commit.worker
         window_start = self._window_starts.pop(worker)
-        commit = self._describe_message(commit, finished.message)
+        commit = self._describe_message(commit, finished.message)._replace(has_state=window_start.has_state)
         self._write_message(worker, commit.sequence, finished.message)
         permit = self._registry.request_turn(commit, window_start.state_payload)
         if permit.turn is None:

@@ -35,7 +35,7 @@ class RoundRegistry(Registry):
         setup = parts.setup
         self._params_wire = Wire(setup.shapes.params)
         self._buffers = MessageBuffers(self.server.peering, setup.shapes)
-        slot_sizes = self._buffers.list_slot_sizes(Wire(setup.state_shapes))
+        slot_sizes = self._buffers.list_slot_sizes(Wire(setup.slot_shapes))
         self._files = Slots.create(setup.workers, *slot_sizes)
         self._slots = Slots(self._files, setup.workers, *slot_sizes)
         self._replicas: list[dict[int, Params]] = [{} for _ in range(parts.setup.workers)]  # by worker and round
@@ -79,7 +79,7 @@ class RoundRegistry(Registry):
     async def request_turn(self, commit: Delivery, local_state: np.ndarray | None = None) -> Permit:
         """Take a commit without its message, and wait for its turn."""
         worker = commit.worker
-        if local_state is None:
+        if local_state is None and commit.has_state:
             local_state = self._slots.get(KEPT, worker, commit.sequence)
         if not await self.admit(commit, local_state):
             return STOP
@@ -181,9 +181,18 @@ class RoundRegistry(Registry):
             self.members.record_event(worker, "replaced", has_state=assignment.local_state is not None)
         return assignment
 
+    async def wait_for_states(self) -> None:
+        """Leave it to `pause_at_cut`."""
+
+    async def cut_after_failure(self) -> Sequence[Checkpoint]:
+        """Raise RuntimeError: the others have gone on without the lost worker."""
+        raise RuntimeError("the replica of a lost worker is missing")
+
     async def pause_at_cut(self) -> Sequence[Checkpoint]:
         """Let all workers reach the furthest round. Their next commits bring their states after it."""
         cut = max(self.server.applied)
+        if self.setup.spec.limits.checkpoints.is_automatic:  # the windows under way may have begun without a copy
+            cut += 1
         self.gate.close(only_for=lambda commit: commit.sequence > cut)
         await self._wait_for_states(cut)
         return ()

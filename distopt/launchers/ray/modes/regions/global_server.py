@@ -162,10 +162,15 @@ class GlobalServer(Backend):
     def flush_rule(self) -> None:
         """Do nothing more: `collect_remainders` has ended the exchanges."""
 
+    async def wait_for_states(self) -> None:
+        """Wait until a checkpoint would have the states of the workers in all regions."""
+        await self._call_regions(lambda region: region.wait_for_states.call_async())
+
     async def pause_at_cut(self) -> Sequence[Checkpoint]:
         """Pause all regions, let the messages between servers arrive, and return the regions' states."""
         await self.settle()  # also the end of the last pause
         await self._call_regions(lambda region: region.pause.call_async())
+        self.journal.begin_pause()
         await self.settle()
         states = await self._call_regions(lambda region: region.copy_state.call_async())
         await self.read_regions()
@@ -173,6 +178,7 @@ class GlobalServer(Backend):
 
     def resume_after_cut(self) -> None:
         """Let the regions continue; the end of training does that by itself."""
+        self.journal.end_pause()
         if not self.ending.has_ended:
             resuming = self._call_regions(lambda region: region.resume.call_async())
             self._background["resume"] = asyncio.ensure_future(resuming)

@@ -52,6 +52,10 @@ class RegionApi(ServerApi):
         """Wait until the region's last commit has reached the global server."""
 
     @remote_call
+    def wait_for_states(self) -> None:
+        """Wait until the region's workers have kept their states at their last commits."""
+
+    @remote_call
     def pause(self) -> None:
         """Let new commits of workers wait."""
 

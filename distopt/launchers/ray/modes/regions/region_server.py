@@ -104,6 +104,11 @@ class RegionServer(ParameterServer):
         if self._committing:
             await self._committing
 
+    @serves(RegionApi.wait_for_states)
+    async def wait_for_states(self) -> None:
+        """Wait until a checkpoint would have the states of this region's workers."""
+        await super().wait_for_states()
+
     @serves(RegionApi.pause)
     def pause(self) -> None:
         """Let new commits wait."""
@@ -112,13 +117,13 @@ class RegionServer(ParameterServer):
     @serves(RegionApi.copy_state)
     async def copy_state(self) -> Checkpoint:
         """Return this server's state, with those of its workers."""
-        await self._state_holders.fetch_states()
+        await self._collect_states()
         return copy_state(self)
 
     @serves(RegionApi.resume)
     def resume(self) -> None:
         """Let commits pass again."""
-        self.gate.open()
+        self.resume_after_cut()
 
     @serves(RegionApi.commit_remainder)
     def commit_remainder(self) -> Delivery:

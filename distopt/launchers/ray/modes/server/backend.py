@@ -35,7 +35,7 @@ class ParameterServer(Backend):
         self._wires = Wires(setup.shapes)
         # Equal replies share one slot if no worker can be a round ahead.
         self._shares_replies = self._synchrony.barrier(setup.workers)
-        sizes = self._wires.list_slot_sizes(Wire(setup.state_shapes))
+        sizes = self._wires.list_slot_sizes(Wire(setup.slot_shapes))
         self._files = Slots.create(setup.workers, *sizes, members=setup.own_workers, broadcast=self._shares_replies)
         self._slots = Slots(self._files, setup.workers, *sizes)
         self._state_holders = StateHolders(parts)
@@ -90,7 +90,7 @@ class ParameterServer(Backend):
     ) -> Response:
         """Take a commit, wait until its worker may go on, and answer with the reply."""
         worker = commit.worker
-        if local_state is None and not self._state_holders.holds(commit):
+        if local_state is None and commit.has_state and not self._state_holders.holds(commit):
             local_state = self._slots.get(KEPT, worker, commit.sequence)
         if not await self.admit(commit, local_state):
             return STOP
@@ -176,6 +176,7 @@ class ParameterServer(Backend):
     def continue_without(self, workers: Sequence[int], newly_lost: Sequence[int]) -> bool:
         """Forget what lost workers were doing; with `on_worker_loss=continue` the others stop waiting for them."""
         began = time.perf_counter()
+        self._state_holders.remove(newly_lost)
         for worker in newly_lost:
             self._last_pulls.pop(worker, None)
             self._slots.busy[worker] = 0
@@ -190,5 +191,10 @@ class ParameterServer(Backend):
     async def pause_at_cut(self) -> Sequence[Checkpoint]:
         """Pause between two updates, and fetch the states that workers hold."""
         self.gate.close()
-        await self._state_holders.fetch_states()
+        await self._collect_states()
         return ()
+
+    async def _collect_states(self) -> None:
+        """Fetch the states that workers hold; raises RuntimeError if some are missing."""
+        await self._state_holders.fetch_states(self._needs_state)
+        self.require_states()

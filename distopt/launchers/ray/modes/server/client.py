@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import numpy as np
 
 from distopt.launchers.ray.control.client import Client, ClientParts, PendingReply, make_state_wire
-from distopt.launchers.ray.control.local_state import LocalStates, layout
+from distopt.launchers.ray.control.local_state import LocalStates, checkpoint_layout
 from distopt.launchers.ray.modes.server.connection import CommitOutcome, ServerConnection
 from distopt.launchers.ray.modes.server.held_states import always_sends_state, may_inherit_after
 from distopt.launchers.ray.modes.server.protocol import ParameterServerApi, StateHolderApi, Wires
@@ -33,8 +33,9 @@ class ServerClient(Client):
         }
         threads = len(self._workers) * len(parts.setup.servers)
         self._senders = ThreadPoolExecutor(threads, thread_name_prefix="sending")
-        self._held_states = LocalStates(layout(parts.experiment), parts.experiment.workers)
-        self._holding_workers: set[int] = set()  # whose states stay on this node
+        self._held_states = LocalStates(checkpoint_layout(parts.experiment), parts.experiment.workers)
+        self._holding_workers: set[int] = set()  # whose states stay in this process
+        self._always_keeps_states |= self._has_state_slots  # they are small, and cross no link
 
     @classmethod
     def _find_shapes(cls, experiment: Experiment, server: int) -> Shapes:
@@ -47,7 +48,7 @@ class ServerClient(Client):
         return {0: parts.open_channel(0, parts.setup.workers, slot_sizes)}
 
     def attach(self, endpoints: Sequence[Endpoint]) -> None:
-        """Open shared memory or streams, and tell servers on other nodes that this actor holds its workers' states."""
+        """Open shared memory or streams, and tell servers without slots for its workers' states that it holds them."""
         import ray
 
         super().attach(endpoints)
@@ -55,7 +56,7 @@ class ServerClient(Client):
             return
         for server in set(self._first_servers.values()):
             channel = self._channels[server]
-            if channel.slots is None:
+            if channel.slots is None or not self._has_state_slots:
                 own_actor = ray.get_runtime_context().current_actor
                 ParameterServerApi(Link(channel.link.actor)).add_state_holder(channel.workers, own_actor)
                 self._holding_workers.update(channel.workers)
@@ -79,6 +80,8 @@ class ServerClient(Client):
 
     def exchange(self, commit: Delivery, finished: FinishedWindow) -> tuple[WorkerState, bool]:
         """Send a commit until its outcome is known, and return the state after it. Only `Ended` stops a worker."""
+        if not self._always_keeps_states:
+            commit = commit._replace(has_state=self._team.broadcast(DECISIONS, self._keeps_states))
         local_state = self._gather_local_state(commit, finished)
         message = finished.message
         if self._synchrony.overlap:
@@ -94,7 +97,7 @@ class ServerClient(Client):
 
     def _gather_local_state(self, commit: Delivery, finished: FinishedWindow) -> np.ndarray | None:
         """Let the team's leader write or hold a worker's state; return it if it travels with the commit."""
-        if not self.state_wire.payload_bytes:
+        if not (self.state_wire.payload_bytes and commit.has_state):
             return None
         local_state = self._team.gather(finished.kept)
         if not self._team.leads:

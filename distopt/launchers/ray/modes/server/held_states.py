@@ -1,14 +1,14 @@
-"""Workers on other nodes than their server hold their own states, and the server fetches these for a checkpoint.
+"""Workers without a slot for their states, as on other nodes, hold these, and the server fetches them for a checkpoint.
 
 A worker holds the states of its last two commits. While the server's gate is closed, it gets at most one commit beyond
 the cut, so it still has the state that belongs to the cut.
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
+from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.backend import ServerParts
-from distopt.launchers.ray.control.client import make_state_wire
 from distopt.launchers.ray.modes.server.protocol import StateHolderApi
 from distopt.launchers.ray.transport.link import Actor, Link
 from distopt.system.files.untrusted import in_words
@@ -32,7 +32,7 @@ def may_inherit_after(faults: FaultPolicy, commit: Delivery) -> bool:
 def list_state_traffic(experiment: Experiment) -> list[str]:
     """Return a warning if recovery from a lost worker makes workers upload their states."""
     policy = experiment.spec.execution.faults.on_worker_loss
-    state_bytes = make_state_wire(experiment).payload_bytes
+    state_bytes = tree_bytes(local_state.layout(experiment))
     if not state_bytes:
         return []
     cost = f"launcher.on_worker_loss={policy}: a worker on another node than its server uploads {in_words(state_bytes)}"
@@ -40,7 +40,7 @@ def list_state_traffic(experiment: Experiment) -> list[str]:
         commit = in_words(tree_bytes(shapes(experiment).message))
         return [
             f"{cost} of state with every commit of {commit}, which takes time and is not in bytes_up; "
-            "to time the method alone, set launcher.on_worker_loss=fail and checkpoint.seconds"
+            "to time the method alone, set launcher.on_worker_loss=fail"
         ]
     if policy == "continue":
         return [f"{cost} of state with its last commit and with each window that it takes over, beside bytes_up"]
@@ -53,6 +53,7 @@ class StateHolders:
     def __init__(self, parts: ServerParts) -> None:
         self._faults = parts.setup.spec.execution.faults
         self._server = parts.server
+        self._ending = parts.ending
         self._local_states = parts.local_states
         self._holders: dict[int, StateHolderApi] = {}  # by worker
 
@@ -60,20 +61,22 @@ class StateHolders:
         """Note the actor that holds the states of some workers."""
         self._holders |= dict.fromkeys(workers, StateHolderApi(Link(actor)))
 
+    def remove(self, workers: Sequence[int]) -> None:
+        """Forget the actor of some lost workers."""
+        for worker in workers:
+            self._holders.pop(worker, None)
+
     def holds(self, commit: Delivery) -> bool:
         """Return whether the state at a commit has stayed with its worker."""
         return commit.worker in self._holders and not may_inherit_after(self._faults, commit)
 
-    async def fetch_states(self) -> None:
+    async def fetch_states(self, is_needed: Callable[[int], bool]) -> None:
         """Fetch the states that a checkpoint lacks. The gate must be closed."""
-        if missing := [worker for worker in self._holders if self._is_missing(worker)]:
+        if missing := [worker for worker in self._holders if is_needed(worker) and self._is_missing(worker)]:
             await asyncio.gather(*map(self._fetch_state, missing))
 
     def _is_missing(self, worker: int) -> bool:
-        server = self._server
-        has_work_left = worker in server.active or worker in server.pending
-        starts_afresh = worker in server.refused and self._faults.resets_refused_workers
-        return has_work_left and not starts_afresh and self._local_states.get(worker, server.applied[worker]) is None
+        return self._local_states.get(worker, self._server.applied[worker]) is None
 
     async def _fetch_state(self, worker: int) -> None:
         from ray.exceptions import RayActorError
@@ -82,6 +85,8 @@ class StateHolders:
         try:
             state = await self._holders[worker].read_state.call_async(worker, sequence)
         except (RayActorError, TimeoutError):
+            if self._ending.has_ended:
+                return
             await asyncio.Event().wait()  # until the driver notices the loss, which cancels the checkpoint
             raise
         if state is not None:  # else it has not committed since it started afresh

@@ -1,6 +1,7 @@
 """Several parameter servers, each with a contiguous shard of the parameters."""
 
 import math
+import time
 from collections import deque
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -22,6 +23,8 @@ from distopt.training.plan.shapes import shapes
 from distopt.training.server.parts import join, view_from_shard
 from distopt.training.spec.limits import StopCriteria
 from distopt.trees import tree_bytes
+
+ARRIVAL_S = 0.5  # for the parts of the commits that are under way when a worker is lost
 
 
 class FollowerLog:
@@ -70,6 +73,7 @@ class Sharded(Mode):
                 rank=index,
                 shapes=find_shard_shapes(experiment, index),
                 state_shapes=(),
+                slot_shapes=(),
                 stop_policy=StopPolicy(StopCriteria()),
             )
             specs.append(ServerSpec(FollowerShard, follower_setup, node_cycle[index % len(node_cycle)]))
@@ -136,6 +140,15 @@ class Sharded(Mode):
         if stop != leaders_stop:
             LeaderApi(self.first_server.link).overrule_stop(stop)
             self._is_settled = False
+
+    def lose_workers(self, workers: Sequence[int], incarnation: int, reason: str) -> bool:
+        """Give up lost workers, and let the others' commits reach all shards, so that a last checkpoint finds a cut."""
+        leave_work = super().lose_workers(workers, incarnation, reason)
+        if self.experiment.budget.synchrony.barrier(self.experiment.workers):  # else they follow the leader's order
+            for follower in self.servers[1:]:
+                follower.lose_workers(workers, incarnation, reason)
+        time.sleep(ARRIVAL_S)
+        return leave_work
 
     def check_settled(self) -> bool:
         """Return whether all followers have applied what the leader did, and have ended if it has."""

@@ -128,14 +128,23 @@ class LeaderShard(Shard):
     def continue_without(self, workers: Sequence[int], newly_lost: Sequence[int]) -> bool:
         """Return whether training was under way: followers may lack a part of the lost workers' last commit."""
         super().continue_without(workers, newly_lost)
+        if not self._has_barrier:  # the followers catch up before training ends
+            self.gate.close()
         return not self.ending.has_ended
 
     async def pause_at_cut(self) -> Sequence[Checkpoint]:
         """Pause after the announced commits, and return the followers' states after the same commits."""
         self.gate.close(only_for=lambda commit: (commit.worker, commit.sequence) not in self._awaited)
-        await wait_until(lambda: not self._awaited)
+        await wait_until(lambda: not self._awaited or self.ending.has_ended)
         calls = [follower.copy_state_after.call_async(self._position) for follower in self._followers]
-        states, _ = await asyncio.gather(asyncio.gather(*calls), self._state_holders.fetch_states())
+        states, _ = await asyncio.gather(asyncio.gather(*calls), self._collect_states())
+        return states
+
+    async def cut_after_failure(self) -> Sequence[Checkpoint]:
+        """Return the followers' states, if these have applied the same commits."""
+        states = await self.pause_at_cut()
+        if any(state.numbers["server"]["applied"] != self.server.applied for state in states):
+            raise RuntimeError("the last commit of a lost worker has reached only some shards")
         return states
 
 

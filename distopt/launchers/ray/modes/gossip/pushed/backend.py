@@ -12,10 +12,8 @@ from distopt.launchers.ray.modes.gossip.pushed.protocol import PushRegistryApi, 
 from distopt.launchers.ray.modes.gossip.rounds import RoundRegistry
 from distopt.launchers.ray.protocol import ServerSetup
 from distopt.launchers.ray.remote import serves
-from distopt.launchers.ray.transport.shared_memory import KEPT
 from distopt.records import Checkpoint
 from distopt.rules import DistributedOptimizer
-from distopt.system.files import scratch
 from distopt.training.server.ledger import ReportLedger
 from distopt.training.server.messages import Delivery
 
@@ -50,6 +48,8 @@ class PushRegistry(RoundRegistry):
     async def report_round(self, commit: Delivery) -> None:
         """Take a commit, and record the rounds that it completes."""
         if await self.admit(commit):
+            if self._wants_checkpoint:
+                self.journal.begin_pause()
             self.server.deliver(commit)
             self._advance_ledger()
 
@@ -100,6 +100,11 @@ class PushRegistry(RoundRegistry):
                     reason = "earlier rounds cannot be evaluated, since it held their replicas"
         super()._orphan(gone, reason)
 
+    async def wait_for_states(self) -> None:
+        """Wait until a round is complete after which all workers have kept their states."""
+        if self.setup.spec.limits.checkpoints.is_automatic:
+            await wait_until(lambda: self.version > max([self._plan.start, *self._last_stateless.values()]))
+
     async def pause_at_cut(self) -> Sequence[Checkpoint]:
         """Stay at the last complete round until the workers have sent their states after it."""
         if self.version > self._plan.start:
@@ -115,12 +120,11 @@ class PushRegistry(RoundRegistry):
             return
         for parcel in delayed:
             self._buffers.get(self._slots, worker, parcel.buffer)[:] = parcel.payload
-        slot = self._slots.get(KEPT, worker, round_number)
-        scratch.copy(slot, state)
-        self.local_states.put(worker, round_number, slot)
+        self.local_states.put(worker, round_number, state)
 
     def resume_after_cut(self) -> None:
         """Record the rounds that were reported meanwhile."""
+        self.journal.end_pause()
         self._wants_checkpoint = False
         self._advance_ledger()
 

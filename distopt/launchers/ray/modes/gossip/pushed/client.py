@@ -46,6 +46,8 @@ class PushClient(MixingClient):
         self._registry = PushRegistryApi(self._channel.link)
         lead = choose_lead(self._params_wire.buffer_bytes, self._peering.lag)
         self._history = History(self._workers, self.state_wire, lead)
+        if self._always_keeps_states:
+            self._reserve_states()
         self._inbox = Inbox(self._buffers.wire.buffer_bytes)
         self._senders: dict[int, Sender] = {}  # by the worker that they reach
         self._get_graph = lru_cache(lead)(self._build_graph)
@@ -54,6 +56,9 @@ class PushClient(MixingClient):
         self._starting = threading.Lock()
         self._is_watching = False
         self._outcome: Future[None] = Future()  # set once all is uploaded, or a background thread has failed
+
+    def _reserve_states(self) -> None:
+        self._history.reserve_states()
 
     # Start-up
 
@@ -104,7 +109,8 @@ class PushClient(MixingClient):
             turn = make_turn(number, self._get_graph(number), worker)
             others = [self._receive_message(sender, number - self._peering.lag) for sender in turn.workers[1:]]
             state = self._adopt_mix(finished, others, turn)
-            self._history.add(worker, number, state)
+            commit = commit._replace(has_state=self._keeps_states)
+            self._history.add(worker, number, state, is_whole=commit.has_state)
         except Ended:
             self._wait_for_uploads()
             raise

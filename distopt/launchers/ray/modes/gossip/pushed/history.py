@@ -38,21 +38,27 @@ class History:
         self._state_wire = state_wire
         self._lead = lead
         self._replicas: dict[int, dict[int, Params]] = {worker: {} for worker in workers}  # by worker and round
-        scratch = Scratch()
-        self._states = {worker: scratch.empty((lead + 1, state_wire.buffer_bytes)) for worker in workers}
+        self._states: dict[int, np.ndarray] = {}
         self._complete = 0
         self._is_closed = False
         self._changed = threading.Condition()
 
-    def add(self, worker: int, round_number: int, state: WorkerState) -> None:
-        """Keep a worker's result once it is within the lead; raises Ended after `close`."""
+    def reserve_states(self) -> None:
+        """Make the buffers for the workers' whole states, unless they are there; raises NoRoom."""
+        if not self._states:
+            scratch = Scratch()
+            shape = self._lead + 1, self._state_wire.buffer_bytes
+            self._states = {worker: scratch.empty(shape) for worker in self.workers}
+
+    def add(self, worker: int, round_number: int, state: WorkerState, *, is_whole: bool) -> None:
+        """Keep a worker's replica or its whole state, once it is within the lead; raises Ended after `close`."""
         replica = jax.device_get(state.params)
         with self._changed:
             self._changed.wait_for(lambda: self._is_closed or round_number <= self._complete + self._lead)
             if self._is_closed:
                 raise Ended
             self._replicas[worker][round_number] = replica
-        if self._state_wire.payload_bytes:
+        if is_whole and self._state_wire.payload_bytes:
             self._state_wire.write(state, self.get_state(worker, round_number))
 
     def get_replica(self, worker: int, round_number: int) -> Params:

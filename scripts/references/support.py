@@ -84,8 +84,6 @@ LIMITS = (
 def _describe_refusal(refusal: Refusal | None) -> str:
     if refusal is None:
         return "yes"
-    if refusal.in_lockstep:
-        return "in rounds"
     return "simulated" if refusal.simulated else "on Ray" if refusal.real else "no"
 
 

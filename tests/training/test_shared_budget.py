@@ -6,7 +6,7 @@ import pytest
 import distopt
 from distopt.cli import main
 from distopt.cluster import predict
-from distopt.errors import ConfigError, ResultsError
+from distopt.errors import ResultsError
 from distopt.launchers.inprocess import engine_plan
 from distopt.launchers.workload import cluster, workload
 from distopt.report.ends import summary
@@ -24,18 +24,13 @@ SLOW = "cluster.stragglers.workers=[0] cluster.stragglers.factor=3"
 SHARED = f"budget=shared steps=40 stop.updates=null local.learning_rate=0.01 {SLOW}"
 EVEN = "cluster.step.law=deterministic cluster.stragglers.workers=[3]"
 TOTAL = 4 * 40
-WITHOUT_ROUNDS = ("adpsgd", "halos")
 COSINE = "schedule=cosine schedule.warmup=0"
 
 
 @pytest.mark.parametrize(
-    "name", mark_repetitions(descriptions("optimizer"), ["adag", "backup", "dpsgd", "halos", "hierarchical"])
+    "name", mark_repetitions(descriptions("optimizer"), ["adag", "adpsgd", "backup", "dpsgd", "halos", "hierarchical"])
 )
-def test_a_run_ends_with_the_update_that_uses_up_the_total_or_is_refused(name):
-    if name in WITHOUT_ROUNDS:
-        with pytest.raises(ConfigError, match="no global step count; set budget=per_worker"):
-            build_task(f"optimizer={name} {SHARED}")
-        return
+def test_a_run_ends_with_the_update_that_uses_up_the_total(name):
     experiment = build_task(f"optimizer={name} {SHARED}")
     commits = trained(experiment).commits
     steps = commits["steps"]
@@ -51,8 +46,8 @@ def test_equal_workers_behind_a_barrier_train_as_with_their_own_budgets():
 
 @pytest.mark.parametrize("name", ["dpsgd", repetition("hierarchical optimizer.regions=2")])
 def test_gossip_and_regions_in_rounds_divide_unequal_budgets_evenly(name):
-    overrides = f"optimizer={name} local=sgd optimizer.window=2 epochs=4 stop.updates=null"
-    own_limits = built(overrides).budget.steps
+    overrides = f"optimizer={name} local=sgd optimizer.window=2 epochs=4 stop.updates=null clients.weighting=equal"
+    own_limits = built(f"{overrides} budget=per_worker").budget.steps
     steps = trained(built(f"{overrides} budget=shared")).commits.groupby("worker")["steps"].sum()
     assert own_limits.min() < own_limits.max()
     assert set(steps) == {np.ceil(own_limits.mean())}
@@ -116,7 +111,6 @@ def test_real_workers_behind_a_barrier_count_their_steps_and_get_the_bits_of_equ
     real = distopt.run([*(setting for setting in settings if not setting.startswith("launcher")), CONTINUE])
     columns = ["update", "worker", "steps", "rate", "loss"]
     assert real.commits[columns].equals(simulated.commits[columns])
-    assert any("but not its data" in warning for warning in real.info["warnings"])
     assert main(["replay", str(simulated.folder)]) == 0
 
 
@@ -145,7 +139,10 @@ def test_a_schedule_at_the_server_spans_the_total_although_rounds_are_smaller(tm
         "optimizer=ringmaster optimizer.threshold=3 launcher.width=4",
         repetition("optimizer=ssp"),
         repetition("optimizer=fedbuff optimizer.buffer=2 workers=8 clients.share=0.5 clients.epochs=2"),
+        repetition("optimizer=adpsgd"),
+        repetition("optimizer=halos optimizer.period=4"),
         threads("optimizer=downpour launcher=ray"),
+        threads("optimizer=adpsgd launcher=ray"),
         threads("optimizer=downpour launcher=ray launcher.servers=2"),
     ],
 )
@@ -188,16 +185,26 @@ def test_a_rise_within_the_noise_is_not_blamed_on_finished_workers(tmp_path, mon
 
 def test_unequal_shards_behind_a_barrier_get_full_rounds(tmp_path):
     overrides = "launcher=sim model=logistic optimizer=averaging epochs=8 dataset.partition=dirichlet dataset.alpha=0.1"
-    own = distopt.run(f"{overrides} output={tmp_path}")
-    shared = distopt.run(f"{overrides} output={tmp_path} budget=shared")
+    own = distopt.run(f"{overrides} output={tmp_path} budget=per_worker clients.weighting=equal")
+    shared = distopt.run(f"{overrides} output={tmp_path}")
     assert "budget=shared" in describe_early_finishers(own)
     assert set(shared.commits.groupby("update").size()) == {4}
     assert 0 <= shared.commits["steps"].sum() - own.commits["steps"].sum() < 4
 
 
-def test_gossip_gets_a_remedy_that_it_accepts(tmp_path):
-    run = distopt.run(list_overrides(f"optimizer=adpsgd {SHARED} budget=per_worker output={tmp_path}"))
-    assert "use stop.seconds or stop.updates" in describe_early_finishers(run)
+@pytest.mark.threads
+def test_real_regions_end_soon_after_their_total_and_replay(tmp_path, capsys):
+    settings = list_overrides(f"optimizer=halos optimizer.period=4 {SHARED} steps=300 {COSINE} output={tmp_path}")
+    run = distopt.run([setting for setting in settings if not setting.startswith("launcher")])
+    assert run.status == "done"
+    assert 1200 <= run.commits["steps"].sum() < 1500
+    assert main(["replay", str(run.folder)]) == 0
+    assert capsys.readouterr().out.splitlines()[-1].startswith("identical")
+
+
+def test_regions_of_unequal_size_pass_through_one_schedule():
+    commits = trained(build_task(f"optimizer=halos {SHARED} workers=5 cluster.stragglers.factor=1 {COSINE}")).commits
+    np.testing.assert_allclose(commits.groupby("region")["clock"].max(), 40 - WINDOW, atol=WINDOW)
 
 
 @pytest.mark.parametrize(("updates", "sizes"), [(None, [1, 2]), (3, [2]), (2, [])])
@@ -217,7 +224,8 @@ def test_a_real_server_compiles_every_size_of_round_before_the_clock_starts(tmp_
         return gather_origins(server, workers, *arguments)
 
     monkeypatch.setattr(Server, "_gather_origins", note_size)
-    run = distopt.run(f"model=logistic optimizer=synchronous epochs=2 dataset.partition=dirichlet output={tmp_path}")
+    own_steps = "budget=per_worker clients.weighting=equal dataset.partition=dirichlet"
+    run = distopt.run(f"model=logistic optimizer=synchronous epochs=2 {own_steps} output={tmp_path}")
     assert compiled == set(run.commits.groupby("update").size()) > {4}
 
 

@@ -17,8 +17,6 @@ MODES = {
     "regions": "optimizer=halos",
     "gossip": "optimizer=dpsgd",
 }
-IN_LOCKSTEP = {"regions": "optimizer=hierarchical", "gossip": "optimizer=dpsgd"}
-WITHOUT_ROUNDS = {"regions": "optimizer=halos", "gossip": "optimizer=adpsgd"}
 COMMON = {"ray": "launcher.cpus_per_actor=0.25 launcher.address=null", "sim": ""}
 
 
@@ -40,9 +38,8 @@ def checked(launcher, words):
 @pytest.mark.parametrize("name", FEATURES)
 def test_a_cell_is_refused_with_its_reason_or_passes_all_checks(mode, name):
     words, refusal = f"{MODES[mode]} {FEATURES[name].example}", REFUSED[mode].get(name)
-    if refusal and refusal.in_lockstep:
-        assert checked("ray", f"{words} {IN_LOCKSTEP[mode]}").mode == mode
-        words += f" {WITHOUT_ROUNDS[mode]}"
+    if (mode, name) == ("regions", "weighting"):  # it needs rounds
+        words += " optimizer=hierarchical"
     if refusal and refusal.real:
         with pytest.raises(ConfigError, match=refusal.reason) as refused:
             checked("sim", words)

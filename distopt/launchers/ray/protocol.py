@@ -128,6 +128,7 @@ class Report(NamedTuple):
     checkpoint: Checkpoint | None = None  # of the state after exactly these rows, without its arrays
     skipped_update: int = 0  # of the last checkpoint that failed
     warnings: Sequence[str] = ()  # of the server's process so far
+    used_steps: int = 0  # of a region's workers so far, which the global server adds up
 
 
 class Snapshot(NamedTuple):

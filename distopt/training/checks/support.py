@@ -25,7 +25,6 @@ class Refusal(NamedTuple):
     reason: str
     simulated: bool = False  # whether simulation has it all the same
     real: bool = False  # whether Ray has it all the same
-    in_lockstep: bool = False  # whether optimizers have it whose workers all take part in every round
 
 
 class Conflict(NamedTuple):
@@ -56,12 +55,11 @@ FEATURES = {
     "average": Feature("evaluate.average=polynomial", {"evaluate.average": None}),
     "statistics": Feature("model.norm=batch model.statistics=average", {"model.statistics": "recompute"}),
     "sampling": Feature("clients.share=0.75", {"clients.share": 1}),
-    "weighting": Feature("clients.weighting=samples", {"clients.weighting": "equal"}),
+    "weighting": Feature("clients.weighting=samples", {"clients.weighting": "equal"}, "samples".__eq__),
     "epochs": Feature("clients.epochs=1", {"clients.epochs": None}),
     "clock": Feature(
         "schedule=cosine schedule.clock=updates", {"schedule.clock": None}, {"updates", "samples"}.__contains__
     ),
-    "sharing": Feature("budget=shared", {"budget": "per_worker"}),
     "team": Feature("launcher.devices_per_worker=2 launcher.actors_per_worker=2", {"launcher.actors_per_worker": 1}),
 }
 SHARDED = {"launcher.servers": 1, "cluster.server.count": 1}
@@ -75,13 +73,11 @@ REFUSED: dict[ModeName, dict[str, Refusal]] = {
         "shrinking": Refusal("a follower may lack its shard of a lost worker's last commit", simulated=True),
         "fragments": Refusal("each commit must reach all shards, and a fragment does not", simulated=True),
         "sampling": Refusal("the state of a client is kept as a whole, not by shards", simulated=True),
-        "weighting": Refusal("only one shard would get the weight of a commit", simulated=True),
     },
     "allreduce": {
         "shrinking": Refusal("a collective cannot continue without one of its processes", simulated=True),
         "quorum": Refusal("all-reduce needs a barrier over all workers"),
         "sampling": Refusal("no server keeps the center and the state of absent clients"),
-        "weighting": Refusal("all-reduce sums commits with equal weights"),
         "team": Refusal("a process joins one group of collectives, that of all workers or that of its own worker"),
     },
     "regions": {
@@ -93,9 +89,7 @@ REFUSED: dict[ModeName, dict[str, Refusal]] = {
         "average": Refusal("only a simulation averages the global center", simulated=True),
         "statistics": Refusal("it has a server in each region, and none has the statistics of all"),
         "clock": Refusal("it has regional servers and no global step count"),
-        "sharing": Refusal("its regions have no common rounds, and no global step count", in_lockstep=True),
         "sampling": Refusal("its regions have no common rounds to sample for"),
-        "weighting": Refusal("its global server gives all regions the same weight"),
     },
     "gossip": {
         "shrinking": Refusal("it is decentralized, and a worker that returns has no center to rejoin from", real=True),
@@ -111,7 +105,6 @@ REFUSED: dict[ModeName, dict[str, Refusal]] = {
         ),
         "statistics": Refusal("it is decentralized, and no server keeps them"),
         "clock": Refusal("it is decentralized and has no global step count"),
-        "sharing": Refusal("its workers have no common rounds, and no global step count", in_lockstep=True),
         "sampling": Refusal("it is decentralized, and has no server to sample clients for its rounds"),
         "weighting": Refusal("it is decentralized, and its topology sets the weights"),
         "epochs": Refusal("it is decentralized, and neighbours take equally long windows"),
@@ -176,7 +169,6 @@ def list_refused(config: Mapping[str, Any], optimizer: DistributedOptimizer) -> 
         name: refusal
         for name, refusal in REFUSED[_select_mode(config, optimizer)].items()
         if not (refusal.real if is_real else refusal.simulated)
-        and not (refusal.in_lockstep and optimizer.is_lockstep(config["workers"], config["optimizer"]["window"]))
     }
 
 

@@ -10,6 +10,7 @@ from distopt.launchers.ray.modes.server.backend import ParameterServer
 from distopt.launchers.ray.protocol import Assignment
 from distopt.launchers.ray.transport.shared_memory import make_zeros
 from distopt.rules import Meetings, Params
+from distopt.training.schedule.progress import Progress
 from distopt.training.server.ledger import MeetingLedger
 from distopt.training.server.messages import Applied, Delivery, Misfit
 
@@ -64,6 +65,7 @@ class MeetingServer(Registry, ParameterServer):
     def _restart_worker(self, worker: int, *, is_replacement: bool) -> Assignment:
         value = jax.tree.map(np.asarray, self._values[worker])
         assignment = self._make_assignment(worker, self.server.applied[worker], value)
+        assignment = assignment._replace(progress=self.server.progress)
         has_state = assignment.local_state is not None
         if is_replacement:
             self.members.record_event(worker, "replaced", has_state=has_state)
@@ -78,5 +80,7 @@ class MeetingServer(Registry, ParameterServer):
     def load(self, arrays: Arrays, numbers: Numbers) -> None:
         """Restore what `save` returned."""
         super().load(arrays, numbers)
+        steps = self.version * self.setup.spec.limits.window  # a shared budget cuts no window short
+        self.server.progress = Progress(self.version, steps, steps, commits=self.version, round_size=1)
         for name, value in arrays["replicas"].items():
             self._values[int(name)] = value

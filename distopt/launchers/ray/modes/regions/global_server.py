@@ -39,6 +39,7 @@ class GlobalServer(Backend):
         self._reading = [asyncio.Lock() for _ in range(regions)]
         self._positions = [JournalPosition()] * regions  # up to which each region's journal is read
         self._background: dict[int | str, asyncio.Future[object]] = {}  # the last reply to each region, and broadcasts
+        self._used_steps = [0] * regions  # of each region's workers, when it was last read
         self._regional_updates = 0
         self._version_at_regional_update = 0  # of this server, at the last of them
         self._has_remainders = False
@@ -94,9 +95,11 @@ class GlobalServer(Backend):
             if self._has_remainders:  # a region that outlives another may still send, after the last snapshot
                 return
             self._positions[region] = report.position
+            self._used_steps[region] = report.used_steps
             self._append_rows(sorted([*report.commits, *report.events], key=_locate_row))
         if report.stop is None:
-            stop = self.setup.stop_policy.check_update(self.version, time_s=0.0)  # the regions watch the time
+            time_s = 0.0  # the regions watch the time
+            stop = self.setup.stop_policy.check_update(self.version, time_s, sum(self._used_steps))
         elif report.stop.status in FINISHED:
             stop = report.stop
         else:

@@ -32,8 +32,9 @@ class RegionServer(ParameterServer):
         self._programs = Programs.of(self._above)
         self._number = parts.setup.rank - 1
         self._region = self._make_region()
-        # With `stop.updates`, the global server must learn of every update soon.
-        self._announces_updates = parts.setup.spec.limits.stop.updates is not None
+        # To end the run at a count of updates or steps, the global server must learn of every update soon.
+        counts_updates = parts.setup.spec.limits.stop.updates is not None
+        self._announces_updates = counts_updates or parts.setup.stop_policy.shared_steps is not None
         self._announcing: asyncio.Task[None] | None = None
         self._committing: asyncio.Task[None] | None = None
         self._merged_sequence = 0  # of the last commit whose reply was adopted
@@ -96,7 +97,8 @@ class RegionServer(ParameterServer):
         if self._committing and self._committing.done():
             self._committing.result()
         self.record_last_update()
-        return self.journal.make_report(position, self.ending.stop)
+        report = self.journal.make_report(position, self.ending.stop)
+        return report._replace(used_steps=self.server.progress.used_steps)
 
     @serves(RegionApi.wait_for_commit)
     async def wait_for_commit(self) -> None:

@@ -9,10 +9,8 @@ import pandas as pd
 from distopt.analysis.benchmark import verdict
 from distopt.analysis.benchmark.searches import Searched
 from distopt.analysis.benchmark.verdict import Grid
-from distopt.analysis.labels import find_label
 from distopt.analysis.names import ONE_WORKER_LABEL
 from distopt.metrics.gains import FASTER, Gain
-from distopt.report.benchmark import shorten_label
 
 NEW = "new method"
 
@@ -77,7 +75,7 @@ def tabulate_left_out(baselines: Sequence[Searched], grid: Grid) -> pd.DataFrame
     rows = []
     for label in list_labels(baselines):
         judgement = leave_out(baselines, label, grid)
-        row = {"left out": str(shorten_label(find_label(label)))}
+        row = {"left out": label}
         row |= {f"{links} links": _spell_gain(gain) for links, gain in judgement.by_class.items()}
         rows.append(row | {"over the strongest baseline": _spell_gain(judgement.strongest.gain)})
     return pd.DataFrame(rows)
@@ -91,7 +89,7 @@ def tabulate_power(baselines: Sequence[Searched], grid: Grid) -> pd.DataFrame:
         rows.append(
             {
                 "links": links,
-                "leader": shorten_label(find_label(leader)),
+                "leader": leader,
                 "1.5 times as fast": _spell_gain(score_copy(baselines, leader, grid, 1.5)[links]),
                 "faster from": f"{1 / score_copy(baselines, leader, grid)[links].interval.low:.2f}",
                 "detectable": f"{np.median([scores[links].detectable for scores in left_out]):.2f}",

@@ -37,9 +37,9 @@ TITLES = {"mnist": "MNIST, non-IID; equally fast workers", "text": "text, IID; e
 #: the baselines of the README's figure
 SHOWN = (
     "synchronous",
-    "synchronous compression=both commits=int8",
+    "synchronous compression=both compression@compression.commits=int8",
     "diloco",
-    "diloco compression=both commits=int8",
+    "diloco compression=both compression@compression.commits=int8",
     "scaffold",
     "adag",
 )

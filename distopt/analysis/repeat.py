@@ -5,11 +5,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from distopt.analysis.comparison.concealed import Concealer, map_texts
+from distopt.analysis.comparison.concealed import Concealer
 from distopt.analysis.goal import Goal, Score
 from distopt.analysis.tuning.tuned import find_median_score
 from distopt.errors import ConfigError
 from distopt.runs import results
+from distopt.runs.environment import map_texts
 from distopt.runs.results import Run
 from distopt.settings import changed
 from distopt.system.files.untrusted import BROKEN

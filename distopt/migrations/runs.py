@@ -22,6 +22,11 @@ def upgrade_info(info: Mapping[str, Any], config: Mapping[str, Any], columns: It
     return {**info, **{key: value for key, value in added.items() if key not in info}}
 
 
+def lacks_weight_hashes(config: Mapping[str, Any]) -> bool:
+    """Return whether a run may have loaded weights without recording their hash."""
+    return is_older(config, than="0.5")
+
+
 def lacks_expressions(config: Mapping[str, Any]) -> bool:
     """Return whether a run's configuration does not say which of its settings came from the environment."""
     return is_older(config, than="0.6")

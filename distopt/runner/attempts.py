@@ -20,6 +20,7 @@ from distopt.runner import run as runner
 from distopt.runner.contents import select_current
 from distopt.runner.finished import History, Past, claim
 from distopt.runs import provenance
+from distopt.runs.environment import conceal_messages
 from distopt.runs.recorder import RESERVED
 from distopt.runs.stops import Cause, Stop
 from distopt.settings import changed, numbers
@@ -194,6 +195,7 @@ def carry_out(configs: Sequence[dict[str, Any]], console: Console, said: set[str
         return Made(runs, time.monotonic() - started, signalled=interrupt())
     except Exception as error:  # no bug, here or in a library, may end a long sweep
         stop = explain_failure(error)
+        stop = stop._replace(reason=conceal_messages(stop.reason, configs[0]))
     if len(configs) == 1 or interrupt():
         return Made([stop] * len(configs), signalled=interrupt())
     each: list[Run | Past | Stop | None] = []

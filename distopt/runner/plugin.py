@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from omegaconf import DictConfig, OmegaConf
+from omegaconf import DictConfig
 from rich.console import Console
 
 from distopt import plugins
@@ -19,6 +19,7 @@ from distopt.config.quoting import quoted
 from distopt.errors import ConfigError, DistoptError
 from distopt.runner.attempts import Job, Made, attempt, require_output
 from distopt.runs import results
+from distopt.runs.environment import conceal_config
 from distopt.runs.stops import Cause, Stop
 from distopt.schema.overrides import Overrides
 from distopt.system import process, signals
@@ -86,15 +87,13 @@ def _store_jobs(jobs: Sequence[Job]) -> Path:
     sweeps.mkdir(exist_ok=True)
     place = Path(tempfile.mkdtemp(prefix="jobs-", dir=sweeps))
     for i, job in enumerate(jobs):
-        (place / f"{i}.json").write_text(json.dumps([job.label, OmegaConf.to_container(job.config, resolve=True)]))
+        (place / f"{i}.json").write_text(json.dumps([job.label, conceal_config(job.plain)]))
     return place
 
 
 @contextmanager
 def _awaiting_all_jobs() -> Iterator[None]:
     """Defer the first error of submitit's jobs to the end of a block, so that Hydra waits for all of them."""
-    from unittest.mock import patch
-
     import submitit
 
     errors: list[Exception] = []
@@ -107,8 +106,11 @@ def _awaiting_all_jobs() -> Iterator[None]:
             errors.append(error)
             return [None]
 
-    with patch.object(submitit.Job, "results", await_end):
+    submitit.Job.results = await_end  # type: ignore[method-assign, assignment]
+    try:
         yield
+    finally:
+        submitit.Job.results = await_results  # type: ignore[method-assign]
     if errors:
         raise errors[0]
 

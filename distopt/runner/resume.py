@@ -21,8 +21,10 @@ from distopt.runner.finished import History, Past
 from distopt.runs import checkpoints, trust
 from distopt.runs.checkpoint_plan import plan_checkpoints
 from distopt.runs.code import copies
+from distopt.runs.environment import HASHES, hash_values, list_concealed, read_expressions
 from distopt.runs.growing_table import read_table
 from distopt.runs.identity import (
+    SAMPLES,
     Contents,
     describe_change,
     find_changes,
@@ -95,7 +97,7 @@ def _find_named_attempt(config: Mapping[str, Any]) -> Path | None:
         way = f"`distopt run resume={folder}` continues it with its copy" if names_code(changes[0]) else "restore that"
         began = f"its unfinished run began with {describe_change(changes[0], config)}"
         raise ResultsError(f"name={config['name']}: {began}; {way}, or choose another name")
-    return folder if continues(config, stored) else None
+    return folder if continues(config, stored, list_concealed(info)) else None
 
 
 def kept_code(config: DictConfig, console: Console) -> dict[str, Bundle]:
@@ -125,9 +127,14 @@ def require_same_inputs(experiment: Experiment) -> None:
     if (folder := find_stored_run(config)) is None:
         return
     try:
-        recorded = dict(read_mapping(folder / "run.json").get("contents") or {})
+        info = read_mapping(folder / "run.json")
+        recorded, hashes = dict(info.get("contents") or {}), dict(info.get(HASHES) or {})
     except BROKEN:  # the trace is a CSV file, or its reader says what is wrong
         return
+    for key in find_changes(hashes, hash_values(config, [*hashes])):
+        if affects(key, Affects.FINGERPRINT) and not _is_checked_by_content(key, recorded):
+            expression = read_expressions(config).get(key, "a value")
+            raise ResultsError(f"{folder}: the run began with another value of {key}={expression}; set that again")
     for key in find_changes(recorded, hash_built(config, experiment.problem.dataset)):
         if affects(key, Affects.REPLAY) and not names_code(key):
             if config["resume"]:
@@ -135,6 +142,13 @@ def require_same_inputs(experiment: Experiment) -> None:
             raise ResultsError(
                 f"{folder}: the run began with {describe_change(key, config)}; restore them to replay it"
             )
+
+
+def _is_checked_by_content(key: str, recorded: Contents) -> bool:
+    """Return whether a setting matters only by the data that it gives, as a path or a data set's token does."""
+    if key in recorded or key == "dataset.root":
+        return True
+    return key.startswith("dataset.arguments.") and SAMPLES in recorded
 
 
 def pick_up(config: Mapping[str, Any], locks: ExitStack) -> Cut:
@@ -153,7 +167,7 @@ def pick_up(config: Mapping[str, Any], locks: ExitStack) -> Cut:
         remedy = "; to train it for longer, add a larger budget" if info["status"] in FINISHED else ""
         raise ResultsError(f"resume={folder}: the run is {info['status']}, there is nothing left to do{remedy}")
     _require_files(folder, config, info.get("contents") or {})
-    if not continues(with_budgets_of(config, stored), stored) or _is_edited(config, stored, info):
+    if not continues(with_budgets_of(config, stored), stored, list_concealed(info)) or _is_edited(config, stored, info):
         raise _another_run(folder, "other settings or data files")
     if is_extended:
         return Cut(folder, lock, {}, None, [], EXTENDED + folder.name, {}, 0, is_extended=True)
@@ -164,8 +178,8 @@ def pick_up(config: Mapping[str, Any], locks: ExitStack) -> Cut:
 
 
 def _is_edited(config: Mapping[str, Any], stored: Mapping[str, Any], info: Mapping[str, Any]) -> bool:
-    """Return whether a run's `config.yaml` no longer has its fingerprint; an older release's is not recomputed."""
-    if is_older(stored):
+    """Return whether a run's `config.yaml` no longer has its fingerprint, as far as that can be recomputed."""
+    if is_older(stored) or list_concealed(info):
         return False
     adjustable = {key: value for key, value in flat(stored).items() if key in list_adjustable(stored)}
     as_begun = changed(with_budgets_of(config, stored), adjustable)

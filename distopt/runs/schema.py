@@ -22,11 +22,14 @@ EXTENDED = "continuing "  # before the name of a shorter run, in the reason of a
 TEXT = {"split", "kind", "reason"}
 
 
+def _has_texts_by_name(value: Any) -> bool:
+    return isinstance(value, dict) and all(isinstance(text, str) for text in value.values())
+
+
 Rules = Mapping[str, Check]
 NUMBER = or_null(number())
 _SECONDS = or_null(number()._replace(words="a number of seconds"))
 _COUNT = whole(0, 2**53)._replace(words="a whole number")
-_FACTORS = list_of(number(0, above=True), "")
 INFO: Rules = {
     "status": one_of(*STATUSES),
     "clock": one_of("virtual", "wall")._replace(words="virtual or wall"),
@@ -42,7 +45,7 @@ INFO: Rules = {
     "teacher": or_null(NAMED),
     "title": or_null(WORD._replace(words="text")),
     "pulls": FLAG,
-    "schedule_scale": Check("four factors", lambda value: _FACTORS.accepts(value) and len(value) == 4),
+    "environment": Check("hashes by setting", _has_texts_by_name),
     "schedule_length_factor": number(0, above=True),
     "worker_steps": or_null(list_of(_COUNT, "a list of whole numbers")),
     **dict.fromkeys(("trace_s", "trace_rounds"), list_of(number(0), "a list of two numbers", least=2)),

@@ -6,12 +6,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from distopt.analysis.comparison.concealed import map_texts
 from distopt.report.archive.recipe import LOCAL, Recipe, remove_local_settings
 from distopt.report.comparison.compare import Comparison
 from distopt.report.figures.options import Options, using
 from distopt.report.page.content import content
 from distopt.report.page.details import details
+from distopt.runs.environment import map_texts
 from distopt.runs.results import Run
 
 #: what is shown of `run.json`; its other entries may name machines, and so may any that a later release adds

@@ -12,14 +12,14 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from distopt import plugins
-from distopt.analysis.comparison.concealed import VARIABLE, map_texts
+from distopt.analysis.comparison.concealed import VARIABLE
 from distopt.analysis.comparison.sources import is_of_tuning
 from distopt.errors import listed
 from distopt.records import ANSWERED
 from distopt.report.archive.places import Places
 from distopt.runs import code
 from distopt.runs.commands import Command, read_commands
-from distopt.runs.environment import RESOLVER
+from distopt.runs.environment import RESOLVER, map_texts
 from distopt.runs.identity import WITHIN, select_reads
 from distopt.runs.results import Run
 from distopt.runs.schema import EXTENDED

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from distopt.records import News
+from distopt.runs.environment import conceal_config, conceal_messages
 from distopt.system.extras import optional
 
 DROPPED = "trackers={} is dropped, the run continues"
@@ -59,7 +60,7 @@ class Tracking:
         self._trackers: dict[str, Tracker] = {}
         place = Path(config["trackers_output"] or folder).absolute()
         for name in config["trackers"]:
-            self._start(name, config, info, folder, place)
+            self._start(name, conceal_config(config), conceal_messages(info, config), folder, place)
 
     def log(self, news: News) -> None:
         """Pass on the means of the commits' columns and the evaluations of the center."""

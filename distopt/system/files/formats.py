@@ -11,7 +11,7 @@ from distopt.system.files.rescue import retry_write
 from distopt.system.files.untrusted import BROKEN, read_mapping, reason
 
 VERSIONS = {
-    "run": 1,
+    "run": 2,
     "checkpoint": 3,
     "cluster": 2,
     "tuning": 5,

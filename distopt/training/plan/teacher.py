@@ -16,6 +16,7 @@ from distopt.errors import ConfigError, ResultsError
 from distopt.records import Kind
 from distopt.rules import Params
 from distopt.runs import code, trust
+from distopt.runs.environment import list_concealed, resolve_settings
 from distopt.runs.moved import relocate_model
 from distopt.system.files import digest
 from distopt.system.files.npz import read_arrays
@@ -63,6 +64,7 @@ def bring(data: Dataset | None, folder: str, settings: Mapping[str, Any], truste
         raise ConfigError(f"teacher={folder}: {has}; choose data with {' or '.join(LESSONS)}, or leave teacher out")
     if not trusted:
         trust.require(teacher.folder, {"model": teacher.config["model"]}, "trust_code=true")
+    teacher = teacher._replace(config=resolve_settings(teacher.config, list_concealed(info, "model")))
     _check_samples(teacher, info, data)
     _check_terms(teacher, info, data, settings)
     teacher, names = teacher._replace(order=_order(teacher, data)), np.asarray(data.encoding.classes)

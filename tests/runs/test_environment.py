@@ -1,0 +1,137 @@
+"""Text from the environment is in no file that a command writes, and is read again where a run needs it."""
+
+import json
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+import distopt
+from distopt.cli import main
+from distopt.errors import ConfigError, ResultsError
+from distopt.runs import checkpoints
+
+SECRET = "zq7secret"
+CODE = """
+import numpy as np
+from flax import linen as nn
+
+def data(token, header=None):
+    if token.endswith("expired"):
+        raise OSError(f"the server refuses {token} now")
+    x = np.random.default_rng(token.endswith("other data")).normal(size=(60, 2)).astype("f")
+    return [(row, int(row[0] > 0)) for row in x]
+
+class Net(nn.Module):
+    secret: str = ""
+
+    @nn.compact
+    def __call__(self, x):
+        assert self.secret in ("", "zq7secret", "zq7second")
+        return nn.Dense(2)(x)
+"""
+TASK = ["launcher=sim", "launcher.width=1", "workers=2", "steps=40", "evaluate.points=1", "dataset=./mine.py:data"]
+TOKEN = ["model=logistic", "dataset.token=${oc.env:TOKEN}"]
+KEY = ["model=./mine.py:Net", "model.secret=${oc.env:TOKEN}", "dataset.token=public"]
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("mine.py").write_text(CODE.replace("zq7", 'zq7" "'))
+    monkeypatch.setenv("TOKEN", SECRET)
+
+
+def list_holders():
+    files = [path for path in Path().rglob("*") if path.is_file() and path.suffix != ".pyc"]
+    return [str(path) for path in files if b"zq7s" in path.read_bytes()]
+
+
+def interrupt(*overrides):
+    run = distopt.run(TASK, *overrides, "checkpoint.every=3", "output=${oc.env:TOKEN_OUTPUT,results}")
+    (run.folder / "summary.json").unlink()
+    checkpoints.forget(run.folder, after=6)
+    return run
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "run trackers=[tensorboard,mlflow]",
+        "run -m seed=0,1",
+        "run -m seed=0,1 hydra/launcher=submitit_local",
+        "tune optimizer=agn trials=2 seeds=1 final_seeds=1",
+    ],
+)
+def test_no_file_has_the_value_and_reading_results_needs_no_variable(monkeypatch, capsys, command):
+    monkeypatch.setenv("HEADER", f"{{key: {SECRET}}}")
+    derived = "dataset.header=[key-${dataset.arguments.token},${oc.decode:${oc.env:HEADER}}]"
+    assert main([*command.split(), *TASK, *TOKEN, derived, "output=out"]) == 0
+    monkeypatch.delenv("TOKEN")
+    assert main(["compare", "out"]) == main(["report", "out"]) == 0
+    assert "zq7s" not in "".join(capsys.readouterr())
+    assert list_holders() == []
+
+
+def test_a_message_of_the_users_code_is_concealed(monkeypatch, capsys):
+    monkeypatch.setenv("TOKEN", f"{SECRET}-expired")
+    assert main(["run", "-m", "seed=0,1", *TASK, *TOKEN]) == 1
+    printed = " ".join("".join(capsys.readouterr()).split())
+    assert "the server refuses ${oc.env:TOKEN} now" in printed
+    assert list_holders() == []
+
+
+def test_resuming_reads_the_variable_again_and_checks_the_data(monkeypatch):
+    whole = interrupt(TOKEN)
+    monkeypatch.delenv("TOKEN")
+    with pytest.raises(ConfigError, match=r"dataset\.arguments\.token: .* variable TOKEN, which is not set"):
+        distopt.run(resume=whole.folder)
+    assert distopt.load(whole.folder).predict(np.ones((1, 2), "f")).shape == (1,)
+    monkeypatch.setenv("TOKEN", "other data")
+    with pytest.raises(ResultsError, match="other data from"):
+        distopt.run(resume=whole.folder)
+    monkeypatch.setenv("TOKEN", "zq7second")
+    resumed = distopt.run(resume=whole.folder)
+    assert resumed.info["resumed"][0]["update"] == 6
+    np.testing.assert_equal(resumed.params, whole.params)
+    assert main(["replay", str(resumed.folder)]) == 0
+    assert list_holders() == []
+
+
+def test_a_model_needs_its_variable_and_the_same_value(monkeypatch):
+    whole = interrupt(KEY)
+    assert distopt.load(whole.folder).predict(np.ones((1, 2), "f")).shape == (1,)
+    monkeypatch.setenv("TOKEN", "zq7second")
+    with pytest.raises(ResultsError, match=r"another value of model\.secret=\$\{oc\.env:TOKEN\}"):
+        distopt.run(resume=whole.folder)
+    monkeypatch.delenv("TOKEN")
+    with pytest.raises(ConfigError, match="variable TOKEN, which is not set"):
+        distopt.load(whole.folder).predict(np.ones((1, 2), "f"))
+    monkeypatch.setenv("TOKEN", SECRET)
+    teacher = distopt.run(resume=whole.folder)
+    assert distopt.run(TASK, TOKEN, teacher=teacher.folder).finished
+    assert list_holders() == []
+
+
+def test_two_values_are_two_runs_and_two_tunings(monkeypatch):
+    for value in (SECRET, "zq7second"):
+        monkeypatch.setenv("TOKEN", value)
+        distopt.run(TASK, KEY)
+        assert main(["tune", "optimizer=agn", "trials=1", "seeds=1", "final_seeds=1", *TASK, *KEY]) == 0
+    assert len(distopt.compare("results")) == 2
+    assert len(json.loads(Path("tuning/tuning.json").read_text())["tunings"]) == 2
+
+
+def test_a_path_from_the_environment_trains_resumes_and_predicts(monkeypatch):
+    Path("zq7store").mkdir()
+    Path("zq7store/rows.csv").write_text("a,b,label\n" + "".join(f"{i % 7},{i % 5},{i % 2}\n" for i in range(60)))
+    monkeypatch.setenv("DATA", "zq7store")
+    words = [*TASK[:-1], "model=logistic", "dataset=csv", "dataset.file=${oc.env:DATA}/rows.csv", "checkpoint.every=3"]
+    run = distopt.run(words, "name=a")
+    (run.folder / "summary.json").unlink()
+    Path("zq7store").rename("moved")
+    monkeypatch.setenv("DATA", "moved")
+    assert distopt.run(words, "name=a").info["resumed"][0]["update"] == 6
+    monkeypatch.delenv("DATA")
+    assert len(distopt.load(run.folder).predict({"a": [1], "b": [2]})) == 1
+    assert list_holders() == []

@@ -66,6 +66,8 @@ def test_a_contender_that_is_added_to_an_old_tuning_joins_its_table_with_a_cavea
     capsys.readouterr()
     assert main(["compare", "tuning"]) == 0
     assert capsys.readouterr().out.count("several releases (0.10, ") == 1
+    assert main(TUNE.split()) == 0
+    assert "searching anew" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

@@ -69,7 +69,7 @@ def write_inner(folder, declaration):
     [
         ("tune: {b1: null}", None, "b2=0.98 clip_norm=0.5"),
         ("tune: {momenta: null, start: null}", None, ""),
-        ("tune: {momenta: null}", None, "b2=0.98 clip_norm=0.5"),
+        ("tune: {momenta: {b1: null}}", None, "b2=0.98 clip_norm=0.5"),
         ("tune: {momenta: {b1: 'interval(0.2,0.8)'}, start: {b2: null}}", Range(0.2, 0.8), "b1=0.45 clip_norm=0.5"),
         ("b1: 0.8\nb2: 0.95", Range(0, 0.95), "b1=0.45 clip_norm=0.5"),
         ("b2: 0.95\ntune: {start: {b2: 0.9}}", Range(0, 0.95), "b1=0.45 b2=0.9 clip_norm=0.5"),

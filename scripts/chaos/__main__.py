@@ -38,7 +38,7 @@ def main() -> None:
         stored = _read_accounts(kept)
         write([stored[scene.name] for scene in scenes(args.seed) if scene.name in stored], PAGE)
     if not all(a.sound for a in found):
-        raise SystemExit("a kill came too late, a commit was applied twice or lost, or a replay differs")
+        raise SystemExit("a kill came too late, a commit was applied twice, lost or trained again, or a replay differs")
 
 
 def _read_accounts(kept: Path) -> dict[str, Account]:

@@ -13,6 +13,8 @@ from distopt.runs.results import Run
 from scripts.chaos.disturb import FATAL
 from scripts.tools.processes import distopt as command
 
+ORDERLY = ("the run was interrupted", "the run was failed (workers")  # how the reasons of such resumptions begin
+
 
 class Account(NamedTuple):
     """One disturbed run."""
@@ -30,6 +32,7 @@ class Account(NamedTuple):
     away_s: tuple[float, ...]  # from the last commit of a lost worker to the first of its replacement
     recoveries: int = 0  # losses of worker actors that the run recorded, and restarts from a checkpoint
     release: str = ""  # of distopt, that made the run
+    repeated: int = 0  # commits that were trained again after a stop signal, or after a lost worker had ended the run
 
     @property
     def struck(self) -> bool:
@@ -38,8 +41,8 @@ class Account(NamedTuple):
 
     @property
     def sound(self) -> bool:
-        """Return whether the kills struck, every commit was applied once, and the replay agrees."""
-        return self.struck and self.identical and not (self.duplicated or self.lost)
+        """Return whether the kills struck, every commit was applied once, no stop cost any, and the replay agrees."""
+        return self.struck and self.identical and not (self.duplicated or self.lost or self.repeated)
 
     @property
     def as_expected(self) -> bool | None:
@@ -80,6 +83,7 @@ def account(
         _away(run),
         _recoveries(run),
         run.config["release"],
+        sum(entry["lost_commits"] for entry in run.info.get("resumed", ()) if entry["reason"].startswith(ORDERLY)),
     )
 
 

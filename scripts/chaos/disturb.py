@@ -13,6 +13,7 @@ import psutil
 import pyarrow as pa
 
 from distopt.runs import checkpoints, results
+from distopt.system.signals import STOP_SIGNALS
 from scripts.chaos import disk, jammed
 from scripts.chaos.node import Node
 from scripts.tools.network import Network
@@ -25,12 +26,14 @@ NAME = "run"
 JAM = "jam"
 SERVERS = ("ServerHost", "RegionHost", "CoordinatorHost", "RegistryHost")
 RESTORING = ("server killed", "driver killed", "host killed", "disk filled")  # faults that need a checkpoint
-RERUN = ("driver killed", "disk filled")  # after which the command is repeated
+RERUN = ("driver killed", "driver signalled", "disk filled")  # after which the command is repeated
+LOSSES = ("worker killed", "worker stuck")  # after which it is too, unless the run is to survive them
 FATAL = (
     "worker killed",
     "worker silenced",
     "worker stuck",
     "node removed",
+    "driver signalled",
     *RESTORING,
 )  # those that a run has to recover from
 
@@ -59,6 +62,8 @@ def disturbed(
     node: Node | None = None,
     network: Network | None = None,
     latency: float = 0.0,
+    *,
+    survives_losses: bool = True,
 ) -> tuple[Path, list[str]]:
     """Train in `folder` and cause the planned faults.
 
@@ -71,6 +76,7 @@ def disturbed(
         node: the second node of the cluster that the run joins, if it is to be removed.
         network: the hosts of that cluster, if a link is cut or a host killed; the driver is on the first.
         latency: mean seconds added to each call, so that training outlasts the faults on a machine of any speed.
+        survives_losses: whether the run goes on by itself after it has lost a worker.
 
     Returns:
         the run's folder, and the kinds of the faults that happened before the run ended.
@@ -92,7 +98,7 @@ def disturbed(
             if not _hit(launched, rng, fault.kind, folder, node, network):
                 continue
             done.append(fault.kind)
-            if fault.kind in RERUN:
+            if fault.kind in RERUN or (fault.kind in LOSSES and not survives_losses):
                 launched.end()
                 launched = stack.enter_context(Launched(*command, cwd=folder, **where))
             if checkpoints.exists(run):  # all actors may restart: the next fault waits until they train again
@@ -136,6 +142,9 @@ def _hit(
     if kind == "host killed":
         assert network is not None
         network.replace(rng.choice((2, 3)))
+        return True
+    if kind == "driver signalled":
+        os.killpg(launched.process.pid, rng.choice(STOP_SIGNALS))
         return True
     if kind == "driver killed":
         os.killpg(launched.process.pid, signal.SIGKILL)

@@ -73,6 +73,7 @@ class Scene(NamedTuple):
     timeout: float = PATIENCE_S
     second_node: bool = False
     settings: Sequence[str] = ()  # more overrides
+    has_defaults: bool = False  # whether it sets nothing about checkpoints
 
 
 def scenes(seed: int) -> list[Scene]:
@@ -82,10 +83,13 @@ def scenes(seed: int) -> list[Scene]:
     cuts = [Fault("link cut", 0.15), Fault("link cut", 0.5)]
     stuck = [Fault("worker stuck", 0.3)]
     full = [Fault("disk filled", 0.3)]
+    stops = [Fault("driver signalled", 0.1), Fault("worker killed", 0.25), Fault("server killed", 0.45)]
+    stops.append(Fault("driver killed", 0.6))
     return [
         *(_common(name, i, seed * 1000 + i) for i, name in enumerate(names)),
         Scene("adag/silence", "adag", "continue", [Fault("worker silenced", 0.2)], seed, timeout=SHORT_PATIENCE_S),
         *(_of_mode(f"{name}/kills", words, kills, seed) for name, words in (MODES | VARIANTS).items()),
+        *(_with_defaults(f"{name}/defaults", words, stops, seed) for name, words in (MODES | VARIANTS).items()),
         *(_of_mode(f"{name}/links", words, cuts, seed) for name, words in MODES.items() if not unavailable()),
         *(
             _of_mode(f"{name}/stuck", words, stuck, seed)._replace(timeout=SHORT_PATIENCE_S)
@@ -99,6 +103,10 @@ def scenes(seed: int) -> list[Scene]:
 
 def _of_mode(name: str, words: Sequence[str], faults: Sequence[Fault], seed: int) -> Scene:
     return Scene(name.replace(" ", "_"), words[0], "replace", faults, seed, settings=words[1:])
+
+
+def _with_defaults(name: str, words: Sequence[str], faults: Sequence[Fault], seed: int) -> Scene:
+    return _of_mode(name, words, faults, seed)._replace(loss="fail", has_defaults=True)
 
 
 def _list_scenes_across_hosts(seed: int) -> list[Scene]:
@@ -132,10 +140,10 @@ def play(scene: Scene) -> Account:
     experiment = building.build(configuration.validate(configuration.compose(task)))
     overrides = [*task, *ACTORS, *own, f"launcher.on_worker_loss={scene.loss}", f"launcher.timeout={scene.timeout}"]
     kinds = {fault.kind for fault in scene.faults}
-    if kinds.intersection(RESTORING):
+    if kinds.intersection(RESTORING) and not scene.has_defaults:
         overrides.append(f"checkpoint.every={max(1, (experiment.budget.expected_updates or 0) // CHECKPOINTS)}")
     if "worker stuck" in kinds:
-        overrides = [JAMMED if word == MODEL else word for word in overrides] + ["launcher.on_stall=lose"]
+        overrides = [JAMMED if word == MODEL else word for word in overrides]
     folder = Path(mkdtemp(prefix="distopt-chaos-"))
     if tuple(task) not in _intervals:
         _intervals[tuple(task)] = undisturbed(experiment, task, folder / "undisturbed")
@@ -152,7 +160,7 @@ def play(scene: Scene) -> Account:
             overrides += [f"launcher.address={address}", "launcher.placement=SPREAD"]
         commits, latency = sum(experiment.budget.windows), TRAINING_S / max(experiment.budget.windows)
         given = scene.seed, scene.faults, commits, node, network, latency
-        run, done = disturbed(folder / "disk" / "disturbed", overrides, *given)
+        run, done = disturbed(folder / "disk" / "disturbed", overrides, *given, survives_losses=scene.loss != "fail")
     complete = not experiment.method.optimizer.synchrony.whole
     found = account(run, done, _intervals[tuple(task)], complete=complete)._replace(name=scene.name)
     if found.sound:

@@ -1,7 +1,6 @@
 #!/bin/bash
 # Starts a Ray cluster on the nodes of a job and runs one distopt command on it:
 #   sbatch docs/examples/cluster/slurm.sh workers=32 optimizer=adag   # in the folder that has .venv
-# Give a long run stop.seconds=6000 or checkpoint.seconds: at the time limit it may lose its model and evaluations.
 #SBATCH --nodes=4 --ntasks-per-node=1 --cpus-per-task=16 --exclusive --time=02:00:00
 source .venv/bin/activate
 export RAY_SYMMETRIC_RUN_CLUSTER_WAIT_TIMEOUT=120 # seconds in which all nodes must have come

@@ -221,6 +221,7 @@ class News(NamedTuple):
     outcome: Outcome | None = None  # how training ended; these are then the last news of the run
     warnings: Sequence[str] = ()  # of what showed only as the run began
     center: dict[str, np.ndarray] | None = None  # the final one, to be saved before the remaining evaluations
+    replaces_evals: bool = False  # `evals` take the place of the latest ones, which are of the same update
 
 
 Training = Generator[News, None, Outcome]

@@ -34,6 +34,10 @@ TABLES = ("commits", "evals", "events")
 VIRTUAL, REAL, CASES = "virtual", "real", "cases.json"
 CHUNK = 6  # cases per process: enough to share imports, few enough that compiled programs do not pile up
 
+FORMER_DEFAULTS = dict.fromkeys(
+    ("fedprox", "scaffold", "fednova", "fedopt", "fedbuff", "fedasync", "ca2fl"),
+    ("local=adam", "clients.weighting=equal"),
+)
 #: variants of an optimizer, settings without `optimizer.`
 VARIANTS = {
     "adag": ("form=norm", "form=squared", "placement=message", "placement=worker"),
@@ -163,6 +167,13 @@ def cases(optimizers: Sequence[str]) -> Iterator[Case]:
     yield Case("quadratic", [*plane, "model=quadratic", "optimizer=downpour", "workers=3"])
 
 
+def pin_defaults(case: Case) -> Case:
+    """Return a case with the defaults that its optimizer had up to 0.11, which its own overrides replace."""
+    pins = [pin for word in case.overrides for pin in FORMER_DEFAULTS.get(word.removeprefix("optimizer="), ())]
+    given = {word.partition("=")[0] for word in case.overrides}
+    return case._replace(overrides=[*case.overrides, *(pin for pin in pins if pin.partition("=")[0] not in given)])
+
+
 def real() -> Iterator[Case]:
     """Yield the runs on real processes, recorded once and then replayed."""
     for name in REPLAYED:
@@ -219,7 +230,7 @@ def produce(some: Sequence[Case], checkout: Path, output: Path, only: str, proce
 def record(folder: Path, checkout: Path, only: str, processes: int) -> int:
     """Carry out and keep all runs of a checkout; return the exit code."""
     optimizers = sorted(path.stem for path in (checkout / "conf" / "optimizer").glob("*.yaml"))
-    some = [case for case in cases(optimizers) if re.search(only, case.name)]
+    some = [pin_defaults(case) for case in cases(optimizers) if re.search(only, case.name)]
     produce(some, checkout, folder / VIRTUAL, only, processes)
     (folder / REAL).mkdir(exist_ok=True)
     on_ray = [case for case in real() if re.search(only, case.name) and not (folder / REAL / case.name).exists()]

@@ -177,7 +177,8 @@ def test_a_schedule_free_method_from_a_file_is_treated_as_the_packaged_one(tmp_p
     expected = train("local=schedule_free_sgd local.learning_rate=0.01 local.warmup=0 local.b1=0.9").params["x"]
     for name in ("whole", "parted"):
         np.testing.assert_allclose(train(f"local=./mine.py:{name}").params["x"], expected, rtol=1e-5)
-    assert "not at its average" in " ".join(train("local=./mine.py:labelled").info["warnings"])
+    with pytest.raises(ConfigError, match="not at its average"):
+        train("local=./mine.py:labelled")
     for setting in ("optimizer=diloco", "schedule=cosine", "local.weight_decay=0.1", "local.max_norm=1"):
         with pytest.raises(ConfigError, match="schedule-free"):
             train(f"local=./mine.py:whole {setting}")

@@ -1,5 +1,7 @@
 # FedBuff: buffered asynchronous aggregation of every K commits
 # @title FedBuff
+defaults:
+  - override /local@_global_.local: sgd
 name: fedbuff
 window: 10  # as averaging
 buffer: 4  # K; 10 is common with many more clients
@@ -9,7 +11,7 @@ tune:
   window: tag(log,interval(1,50))
   buffer: tag(log,interval(1,16))
   learning_rate: tag(log,interval(0.01,4))
-  local: sgd
+  local: adam
   min_rounds: 20
   includes:
     agn: optimizer.buffer=1 optimizer.exponent=0 optimizer.learning_rate=${inverse:optimizer.window}

@@ -1,12 +1,15 @@
 # FedNova: normalized averaging of different numbers of local steps
 # @title FedNova
+defaults:
+  - _shared/federated
+  - override /local@_global_.local: sgd
 name: fednova
 window: 10  # as averaging
-momentum: 0.0  # of the inner optimizer, with local.on_pull=reset; 0: plain SGD
+momentum: ${oc.select:local.momentum,0.0}  # that of the inner optimizer, which then needs local.on_pull=reset; 0: plain SGD
 dynamic: true  # slower workers take shorter windows, so that nobody waits; false: equal windows, which is averaging
 tune:
   window: tag(log,interval(1,50))
-  local: sgd
+  local: adam
   includes:
     averaging: optimizer.dynamic=false
   unsearched:

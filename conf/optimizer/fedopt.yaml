@@ -1,10 +1,13 @@
 # FedOpt, adaptive federated optimization: FedAdam, FedYogi or FedAdagrad, by optimizer.server.name
 # @title FedOpt
+defaults:
+  - _shared/federated
+  - override /local@_global_.local: sgd
 name: fedopt
 window: 10  # as averaging
 server:
   name: adam  # adam, yogi or adagrad
-  learning_rate: 0.01  # about the movement of a weight in ten local Adam steps at 1e-3; the paper tunes it
+  learning_rate: 0.01  # as fedadam; the paper tunes it
   b1: 0.9  # Flower's FedAdagrad has 0
   b2: 0.99  # adagrad does not use it
   eps: 1.0e-3  # adaptivity: the size of a weight's movement below which it is no longer scaled up
@@ -15,7 +18,7 @@ tune:
   server:
     learning_rate: tag(log,interval(0.001,0.1))
     b1: interval(0,0.95)
-  local: sgd
+  local: adam
   min_rounds: 30
   includes:
     averaging: optimizer.server.b1=0 optimizer.server.eps=1e8 optimizer.server.learning_rate=1e8

@@ -1,7 +1,7 @@
 # Sandblaster L-BFGS: a batch method; free workers take portions of every pass, then copies of the slowest portions
 # @title Sandblaster L-BFGS
 name: sandblaster
-window: 3  # batches per portion; portions * window * batch_size should be the size of the data set, here of the digits
+window: null  # batches per portion; null: so many that the portions cover the training set
 portions: 15  # per pass; the paper uses many more than workers
 memory: 10  # pairs of steps and gradient differences; the usual value
 sufficient_decrease: 1.0e-4  # the usual constants of the Wolfe conditions for quasi-Newton directions
@@ -11,7 +11,7 @@ tune:
   memory: tag(log,interval(3,30))
   unsearched:
     window: follows from the size of the data set
-    portions: follows from the size of the data set
+    portions: only divides the work of a pass
     sufficient_decrease: a constant of the line search
     curvature: a constant of the line search
     trials: a constant of the line search

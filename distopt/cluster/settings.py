@@ -13,7 +13,7 @@ from distopt.datasets.absences import Absences, read_absences
 from distopt.datasets.tabular.numeric import NumericTable, read_table
 from distopt.errors import ConfigError
 from distopt.schema import SETTINGS, checks
-from distopt.schema.cluster import HERE
+from distopt.schema.cluster import HERE, LEAST_STEP_S
 from distopt.settings import flat, problem
 from distopt.system.files import formats
 
@@ -185,7 +185,7 @@ def _parse_step_times(table: NumericTable) -> Trace:
 
 def _read_law(settings: Mapping[str, Any]) -> Law:
     law = "deterministic" if _lacks_variation(settings) else settings["law"]
-    return Law(settings["seconds"], law, settings["cv"])
+    return Law(LEAST_STEP_S if settings["seconds"] is None else settings["seconds"], law, settings["cv"])
 
 
 def _lacks_variation(settings: Mapping[str, Any]) -> bool:
@@ -245,18 +245,3 @@ def check_settings(settings: Mapping[str, Any]) -> list[str]:
     if given.get("network.collective") == "hierarchical" and given.get("network.group_size") is None:
         problems.append("cluster.network.collective=hierarchical needs cluster.network.group_size=M workers of a group")
     return sorted(problems)
-
-
-def warn_of_neutral_values(settings: Mapping[str, Any]) -> list[str]:
-    """Return a warning for each value that switches another setting off. It is valid, as the control of a sweep."""
-    warnings = []
-    for group in ("step", "server"):
-        if _lacks_variation(settings[group]):
-            law = settings[group]["law"]
-            warnings.append(f"cluster.{group}.cv=0 makes the times of cluster.{group}.law={law} constant")
-    stragglers = settings["stragglers"]
-    if stragglers["factor"] == 1 and (stragglers["chance"] or stragglers["workers"]):
-        warnings.append("cluster.stragglers.factor=1 makes nobody slower; unless this is a control, set it above 1")
-    if stragglers.get("per") == "step" and stragglers["chance"] == 0:
-        warnings.append("cluster.stragglers.per=step has no effect with cluster.stragglers.chance=0")
-    return warnings

@@ -102,7 +102,6 @@ def main(args: argparse.Namespace) -> int:
         say(_json(None if found.empty else compare_runs(found, **chosen), args, [*found.problems]), end="")
     elif not found.empty:
         comparison = compare_runs(found, **chosen)
-        _warn_of_presets(comparison)
         if is_best:
             say(best.render_best(comparison, args.format, best.choose_timed(comparison, args), args.label), end="")
         else:
@@ -123,13 +122,6 @@ def _parse_defaults(format: str) -> argparse.Namespace:
     parser = argparse.ArgumentParser()
     add_arguments(parser)
     return parser.parse_args([".", "--format", format])
-
-
-def _warn_of_presets(comparison: "Comparison") -> None:
-    from distopt.analysis.comparison.presets import warn_of_group
-
-    for warning in dict.fromkeys(filter(None, map(warn_of_group, comparison.groups))):
-        say(f"warning: {warning}", file=sys.stderr)
 
 
 def _text(found: "Comparison", args: argparse.Namespace) -> str:

@@ -5,7 +5,6 @@ import os
 import shlex
 import sys
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -198,7 +197,6 @@ def _run_several(
         if end.folder and not sys.stdout.isatty():  # for scripts, which may start on a run before the table is there
             say(f"{end.label}: finished before, not repeated\n" * end.before + f"results: {end.folder}", flush=True)
 
-    _warn_of_presets(runs)
     configs = [*zip(labels(runs), (run.config for run in runs), strict=True)]
     compares = len(runs) > len({run.config.seed for run in runs})
     if plugin:
@@ -217,19 +215,6 @@ def _run_several(
     if code == EXIT_CODES["interrupted"]:
         say(f"interrupted; to resume: {shlex.join(['distopt', 'run', *arguments])}", file=sys.stderr)
     return code
-
-
-def _warn_of_presets(runs: Sequence["Combination"]) -> None:
-    """Say before a sweep what its table would say after it: that presets confound the comparison."""
-    from distopt.analysis.comparison.presets import warn_of_presets
-    from distopt.config import validate
-    from distopt.training.pipeline.stages import can_weigh
-
-    configs: list[Any] = [run.config for run in runs]
-    by_optimizer = {config.optimizer.name: config for config in configs}
-    with suppress(ConfigError):  # the sweep reports it with the run
-        if warning := warn_of_presets(configs, lambda: all(can_weigh(validate(one)) for one in by_optimizer.values())):
-            say(f"warning: {warning}", file=sys.stderr)
 
 
 def _show(run: "Run", arguments: list[str]) -> None:

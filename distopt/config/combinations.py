@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from omegaconf import DictConfig, OmegaConf
 
 from distopt.config import own_inner
+from distopt.config.composition import select_simulator
 from distopt.config.grammar import swept
 from distopt.config.method_settings import find_missing_keys, list_method_keys
 from distopt.config.overrides import (
@@ -27,6 +28,7 @@ from distopt.config.quoting import single
 from distopt.config.recorded import recorded
 from distopt.config.validation import validate
 from distopt.errors import ConfigError
+from distopt.schema.simulated import COLLECTIVE
 
 if TYPE_CHECKING:
     from hydra.core.override_parser.types import Override
@@ -92,6 +94,8 @@ def combine(
     for plugin in PLUGINS:
         if not (launchers and plugin == "launcher") and not _is_basic(hydra, plugin):
             raise ConfigError(f"hydra/{plugin}: {INSTEAD[plugin]}; leave it out")
+    if any(override.is_sweep_override() and override.key_or_group == COLLECTIVE for override in parsed):
+        parsed = parse(select_simulator(overrides, folder, name))  # so that all its values have the same clock
     runs: list[Combination] = []
     for each in _composed(_distribute(_expand_sweeps(parsed, folder, name), folder, name), folder, name):
         runs += _per_seed(each)

@@ -13,7 +13,7 @@ from omegaconf.errors import OmegaConfBaseException
 
 from distopt import plugins
 from distopt.config import code_choices, model_files, own_inner
-from distopt.config.composition import as_given
+from distopt.config.composition import as_given, select_simulator
 from distopt.config.grammar import parse
 from distopt.config.quoting import quoted
 from distopt.errors import ConfigError, listed
@@ -55,6 +55,8 @@ def check_overrides(overrides: Sequence[str], folder: str | None = None, optiona
                 known[key] = f"{key}={valid[0]}" if override.is_sweep_override() or not coded else override.input_line
         elif group.startswith("hydra") and not override.is_sweep_override():
             known[override.input_line] = override.input_line
+    if "launcher" not in known and not problems and "launcher=sim" in select_simulator(overrides, folder):
+        known["launcher"] = "launcher=sim"
     there = as_given([*known.values()], folder)
     parsed = [each for each in parsed if each.key_or_group not in optional or exists(there, each.key_or_group)]
     for override in parsed:

@@ -16,7 +16,8 @@ from distopt.config.python import spell_value
 from distopt.config.recorded import PLACE
 from distopt.runs import environment
 from distopt.schema import GROUPS, SETTINGS
-from distopt.schema.choices import descriptions, read_default_choices, read_presets
+from distopt.schema.choices import descriptions, read_default_choices, read_defaults, read_presets
+from distopt.schema.simulated import is_simulated
 from distopt.settings import changed, flat
 
 UNREPEATED = {*PLACE, environment.KEY}  # they describe one run's folder
@@ -29,6 +30,10 @@ def spell_configuration(config: Mapping[str, Any], searched: Collection[str] = (
     The `searched` numbers are spelled out even at their defaults.
     """
     stored = {key: value for key, value in config.items() if key not in UNREPEATED}
+    if stored["launcher"]["name"] == "ray":  # real workers of earlier releases ignored a cluster model
+        usual = read_defaults("cluster", read_default_choices()["cluster"])
+        values = flat(stored)
+        stored = changed(stored, {key: usual[key] for key in usual if key in values and is_simulated(key, values[key])})
     choices = _find_choices(stored)
     defaults = _compose_defaults(stored, choices)
     own_places = tuple(f"{_locate_choice(key)}." for key, name in choices.items() if not _is_packaged(key, name))

@@ -6,7 +6,6 @@ from functools import partial
 import jax
 
 from distopt.cluster import Draws, Update, schedule
-from distopt.cluster.settings import OPTIONAL
 from distopt.cluster.workers import StepsOf
 from distopt.errors import ConfigError
 from distopt.launchers import footprint, step_time
@@ -20,7 +19,7 @@ from distopt.launchers.inprocess.vectorized.chained import Chained
 from distopt.launchers.inprocess.vectorized.pool import Pool
 from distopt.launchers.inprocess.vectorized.run import Batched
 from distopt.launchers.saved_state import EngineKind, EngineState
-from distopt.launchers.workload import cluster, queued, workload
+from distopt.launchers.workload import cluster, workload
 from distopt.records import Interrupted, Launch, News, Outcome, Training, Watch
 from distopt.rules.windows import Judged, plan_of
 from distopt.runs.stops import SIGNALLED_EARLY
@@ -161,8 +160,7 @@ def check(experiment: Experiment) -> list[str]:
     schedule(cluster(experiment), workload(experiment))  # raises if the cluster does not suit the method
     if not gpus.are_left_to_others():  # who check their own devices when they get the run
         _require_memory(experiment)
-    warnings = devices.warnings(experiment) + step_time.assumptions(experiment)
-    return warnings + _warn_of_absences(experiment) + _warn_of_queued_pulls(experiment) + _warn_of_engine(experiment)
+    return devices.warnings(experiment) + step_time.assumptions(experiment)
 
 
 def _require_memory(experiment: Experiment) -> None:
@@ -172,51 +170,3 @@ def _require_memory(experiment: Experiment) -> None:
         capacity.require(experiment, footprint.simulated(experiment, None, 0) - footprint.SIMULATOR)
     else:
         capacity.require_on_device(experiment, footprint.simulated_on_gpu(experiment, count_devices(experiment)))
-
-
-def _warn_of_absences(experiment: Experiment) -> list[str]:
-    """Return warnings if the settings of failures have no effect."""
-    model = cluster(experiment)
-    turnover = experiment.participation.turnover
-    warnings = []
-    if model.continues and not model.can_fail:
-        warnings.append("launcher.on_worker_loss=continue has no effect without cluster.failures.mean_time_s or .trace")
-    goes_on = model.can_fail and turnover.suspends_workers
-    if model.detection_s != OPTIONAL["failures.detection_s"] and not (goes_on or turnover.draws_clients):
-        warnings.append(
-            "cluster.failures.detection_s has no effect without failures and launcher.on_worker_loss=continue"
-        )
-    return warnings
-
-
-def _warn_of_queued_pulls(experiment: Experiment) -> list[str]:
-    optimizer = experiment.method.optimizer
-    if not cluster(experiment).queued_pull or queued(experiment):
-        return []
-    if optimizer.worker.pull or optimizer.synchrony.barrier(experiment.workers):
-        return []  # its pulls queue anyway, or nobody is ahead of them
-    return [
-        "cluster.server.pull=queued has no effect on this run: it applies where a parameter server answers every "
-        "commit at once with the center itself; set cluster.server.pull=immediate"
-    ]
-
-
-def _warn_of_engine(experiment: Experiment) -> list[str]:
-    """Return warnings if the engine does not follow `launcher.width` or `launcher.devices`."""
-    asked_width = experiment.spec.execution.batch_width or 1
-    asked_devices = experiment.spec.execution.devices.simulating
-    if asked_width == asked_devices == 1:
-        return []
-    plan = plan_engine([experiment])
-    one_by_one = f"windows are computed one by one, because of {plan.reason}"
-    warnings = []
-    if asked_width > 1 and not plan.kind.is_vectorized:
-        warnings.append(f"launcher.width: {one_by_one}")
-    if asked_devices > 1 and not plan.kind.is_vectorized:
-        warnings.append(f"launcher.devices={asked_devices} has no effect: {one_by_one}")
-    elif asked_devices > plan.devices:
-        warnings.append(
-            f"launcher.devices={asked_devices} is more than {experiment.workers} workers need when each device has "
-            f"equally many; set {plan.devices}"
-        )
-    return warnings

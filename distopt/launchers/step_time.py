@@ -1,8 +1,6 @@
 """What a cluster model assumes about steps and messages, in words, for runs, predictions and advice."""
 
-from distopt.cluster.settings import warn_of_neutral_values
 from distopt.launchers.workload import requantizes
-from distopt.schema.choices import packaged
 from distopt.schema.cluster import HERE
 from distopt.schema.overrides import Overrides
 from distopt.training.plan.experiment import Experiment
@@ -16,25 +14,13 @@ from distopt.training.plan.step_time import (
 )
 
 KEY, SPREAD = "cluster.step.seconds", "cluster.step.spread"
-CORE = 1e11  # operations per second that one CPU core, for which the presets are made, hardly exceeds
 UNEQUAL = 0.1  # the spread of the workers' step times from which it is named
 LAUNCH_S = 1e-3  # a step on an accelerator is hardly shorter, since it launches many kernels
 
 
 def warnings(experiment: Experiment, overrides: Overrides) -> list[str]:
-    """Return the `assumptions` of a prediction, its unequal speeds, and doubts about the presets' step time."""
-    step, preset = experiment.spec.execution.cluster["step"], packaged("cluster/homogeneous")["step"]["seconds"]
-    assumed = [*assumptions(experiment), *describe_spread(experiment, overrides)]
-    given = step["trace"] or step["accelerator"] or KEY in overrides
-    if given or step["seconds"] != preset or (flops := model_flops(experiment)) <= CORE * preset:
-        return assumed
-    return [
-        *assumed,
-        f"{KEY}={preset} is the preset's step time, that of a small network on one core. A step of this model has "
-        f"about {flops / 1e9:,.0f} GFLOP, so it implies {flops / preset / 1e12:,.1f} TFLOP/s per worker. Times and "
-        f"utilisation depend on it: set {KEY} to what a step takes on your hardware, or name that, as in "
-        "cluster.step.accelerator=a100",
-    ]
+    """Return the `assumptions` of a prediction, and its unequal speeds."""
+    return [*assumptions(experiment), *describe_spread(experiment, overrides)]
 
 
 def describe_spread(experiment: Experiment, overrides: Overrides) -> list[str]:
@@ -51,7 +37,7 @@ def describe_spread(experiment: Experiment, overrides: Overrides) -> list[str]:
 def assumptions(experiment: Experiment) -> list[str]:
     """Return where simulated times are estimated, or are those of something else than what is trained."""
     settings = experiment.spec.execution.cluster
-    found = warn_of_neutral_values(settings)
+    found = []
     if name := settings["step"]["accelerator"]:
         found.append(f"cluster.step.accelerator={name}: {_derived(experiment)}")
     if large := settings["proxy_for"]:
@@ -74,13 +60,13 @@ def assumptions(experiment: Experiment) -> list[str]:
 
 def _derived(experiment: Experiment) -> str:
     step, seconds = experiment.spec.execution.cluster["step"], step_seconds(experiment)
-    instead = f"in place of {KEY}={step['seconds']:g}"
+    instead = f", in place of {KEY}={step['seconds']:g}" if step["seconds"] else ""
     if step["accelerator"] == HERE:
-        return f"a step takes {seconds:.3g} s on this machine, {instead}"
+        return f"a step takes {seconds:.3g} s on this machine{instead}"
     peak = select_peak(experiment)
     told = (
         f"a step of {_describe_batch(experiment)} has {model_flops(experiment) / 1e9:,.4g} GFLOP. At {step['mfu']:.0%} "
-        f"(cluster.step.mfu) of {peak.tflops:g} TFLOP/s ({peak.precision}) it takes about {seconds:.3g} s, {instead}"
+        f"(cluster.step.mfu) of {peak.tflops:g} TFLOP/s ({peak.precision}) it takes about {seconds:.3g} s{instead}"
     )
     if seconds < LAUNCH_S:
         told += "; so small a step cannot fill the device, and will take longer"

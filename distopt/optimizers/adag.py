@@ -39,7 +39,6 @@ from typing import NamedTuple
 import jax
 import jax.numpy as jnp
 
-from distopt.optimizers.agn import warnings
 from distopt.optimizers.parts import additive, adopt_center, commit_mean_delta, sample, scale_metrics, stateless
 from distopt.rules import (
     Commits,
@@ -76,7 +75,7 @@ def adag(*, gamma: float, form: str = "weight", placement: str = "server") -> Di
     require_number("gamma", gamma)
     scaling = Scaling(require_choice("form", form, FORMS), gamma)
     place = require_choice("placement", placement, PLACEMENTS)
-    return DistributedOptimizer(*place(scaling), warnings=warnings)
+    return DistributedOptimizer(*place(scaling))
 
 
 class Scaling(NamedTuple):

@@ -17,8 +17,6 @@ Equation 3.1 sums one term too many: λ terms are meant. The last window of a sh
 took.
 """
 
-import math
-
 import optax
 
 from distopt.optimizers.parts import MEAN_DELTA, additive, adopt_center, commit_gradient, commit_mean_delta
@@ -35,20 +33,8 @@ def agn(*, local: optax.GradientTransformation | None = None, commit: str = "del
     """
     send = require_choice("commit", commit, {"delta": commit_mean_delta, "gradient": commit_gradient})
     if send is commit_mean_delta:
-        return DistributedOptimizer(MEAN_DELTA, additive(), warnings=warnings)
+        return DistributedOptimizer(MEAN_DELTA, additive())
     if local is None:
         raise ValueError(f"commit={commit} needs a local optimizer, which turns gradients into steps at the server")
     worker = WorkerRule(send, adopt_center, sends="gradient", steps=Steps("both"))
-    return DistributedOptimizer(worker, additive(local), warnings=warnings)
-
-
-def warnings(workers: int, window: int) -> list[str]:
-    """Return a warning if the window is too short to be stable for every a = ηh ≤ 1; shared with ADAG."""
-    least = 1 / (2 * math.sin(math.pi / (2 * (2 * workers - 1))))
-    if window >= round(least, 9):  # two workers need exactly 1
-        return []
-    return [
-        f"optimizer.window={window} is below {least:.2f} = 1 / (2 sin(pi / (2 (2n - 1)))), from which on mean local "
-        f"updates of n={workers} workers in round robin are stable for learning rates up to 1/h (quadratic of "
-        "curvature h, plain SGD)"
-    ]
+    return DistributedOptimizer(worker, additive(local))

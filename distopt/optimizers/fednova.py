@@ -20,9 +20,9 @@ Use: Clients that take different numbers of local steps, because their speeds or
 Example: cluster=heterogeneous
 Source: J. Wang et al., "Tackling the Objective Inconsistency Problem in Heterogeneous Federated Optimization", 2020
 (arXiv:2007.07481), and its code.
-Differences: all workers have equal weights, unless `clients.weighting=samples` puts the share of their samples in the
-place of 1/n. ρ is a setting and not read from the inner optimizer; use it with local.on_pull=reset, as the authors'
-code clears momentum at every average. A run warns unless they agree. The form for a proximal term is left out.
+Differences: the share of a client's samples takes the place of 1/n, unless `clients.weighting=equal`. An inner
+optimizer with momentum needs `local.on_pull=reset`, as the authors' code clears momentum at every average. The form for
+a proximal term is left out.
 """
 
 import jax

@@ -18,10 +18,9 @@ The paper starts at v ≥ ε². Flower's strategies start at v = 0 (`initial_acc
 `tau`. Its FedAdam is `bias_correction=flower`, its FedYogi `name=yogi`, and its FedAdagrad `name=adagrad b1=0`.
 
 Family: federated.
-Use: Adaptive server optimizers with any inner optimizer and weighting. `fedadam`, `fedyogi` and `fedadagrad` are its
-presets.
+Use: Adaptive server optimizers, chosen by a setting. `fedadam`, `fedyogi` and `fedadagrad` are its presets.
 Source: S. Reddi et al., "Adaptive Federated Optimization", 2021 (arXiv:2003.00295), algorithm 2.
-Differences: sampling and weights are those of the group `clients`, by default all workers, equally.
+Differences: sampling and weights are those of the group `clients`, by default all workers, by their samples.
 """
 
 from collections.abc import Callable, Mapping

@@ -13,7 +13,9 @@ new direction, or tries another step. The last accepted point is evaluated and s
 There is no local method, so `local.clip_norm`, `local.max_norm` and `local.weight_decay` are refused.
 
 A portion is a part of the training set, the same for all workers and passes; `dataset.partition` only decides how the
-budget of steps is divided. The method restarts with the steepest descent after a pair without curvature, or after
+budget of steps is divided. By default λ is the smallest with which the portions cover the training set.
+
+The method restarts with the steepest descent after a pair without curvature, or after
 `trials` steps without success, which happens where single precision shows no more progress.
 
 Family: buffered.
@@ -24,7 +26,7 @@ appendix.
 Differences: in the paper a worker fetches the parameters once per pass, adds up gradients locally and sends them now
 and then, and the servers hold the history in shards; here each portion is an exchange of gradients and parameters. The
 paper does not say which line search it uses. A trial whose loss is not finite ends the run as diverged. Dropout and
-other noise change f from pass to pass, which breaks both H and the line search: distopt warns about `model.dropout` and
+other noise change f from pass to pass, which breaks both H and the line search: distopt refuses `model.dropout` and
 `model.noise`.
 """
 

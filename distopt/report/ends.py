@@ -29,11 +29,13 @@ def summary(run: Run, arguments: Sequence[str] | None = None, width: int | None 
         return end
     clock = "simulated" if info["clock"] == "virtual" else info["clock"]
     paused_s = numbers.get("checkpoint_s")
+    skipped = numbers.get("skipped_updates")
     rows: dict[str, str | None] = {
         "updates": f"{numbers['updates']:,} from {numbers['commits']:,} commits{_refused(numbers)}, "
         f"{numbers['samples']:,} samples",
         "time": f"{numbers['time_s']:.2f} s {clock} (not counted: start-up {info['startup_s']:.1f} s, compilation "
         f"{info['compile_s']:.1f} s, evaluation {info['evaluate_s']:.1f} s)",
+        "skipped": f"{skipped:,} updates, whose commits were too few for the fold" if skipped else None,
         "checkpoints": f"paused training for {paused_s:.2f} s of that time" if paused_s else None,
         "staleness": f"mean {_number(numbers['staleness_mean'])}, max {_number(numbers['staleness_max'])}",
         "order": round_robin(run),

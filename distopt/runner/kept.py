@@ -41,15 +41,14 @@ from distopt.system.files.rescue import make_refuge, retry_write
 from distopt.system.files.untrusted import BROKEN, read_mapping
 from distopt.training.checks import support
 from distopt.training.checks.schedule_fit import ScheduleWatch
-from distopt.training.checks.small_rounds import SmallRounds
 from distopt.training.evaluation.constant_loss import compute_constant_loss
 from distopt.training.evaluation.optimum import known
 from distopt.training.evaluation.saving import with_state
-from distopt.training.pipeline.stages import can_weigh
 from distopt.training.plan import per_client, state_dict
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import step_flops
 from distopt.training.plan.shapes import count_gradients
+from distopt.training.plan.step_time import step_seconds
 from distopt.training.worker.worker_programs import draw_initial_values
 from distopt.trees import unnamed
 
@@ -75,7 +74,6 @@ class ActiveRun:
         self._asks_for_checkpoints = experiment.spec.limits.checkpoints.is_asked
         self._margin, self._nears_end = count_margin(experiment.budget), not self._asks_for_checkpoints
         self._last_stable_clock = math.inf if self._nears_end else find_last_stable_clock(experiment)
-        self._small_rounds = SmallRounds(experiment)
         self._schedule = ScheduleWatch(experiment)
         self._info = _info(experiment, clock) | (cut.info if cut else {})
         with optional("no count of a local step's operations", self.warn):
@@ -150,7 +148,7 @@ class ActiveRun:
 
     def write(self, news: News) -> None:
         """Record news. Rows that cannot be written stay in memory, and training goes on."""
-        for warning in (*news.warnings, *self._small_rounds.read_commits(news.commits)):
+        for warning in news.warnings:
             self.warn(warning)
         self._schedule.read_commits(news.commits)
         self._note_progress(news)
@@ -197,8 +195,6 @@ class ActiveRun:
 
     def finish(self, outcome: Outcome, seconds: Mapping[str, float]) -> "Run":
         """Close everything and return the results."""
-        for warning in self._small_rounds.close_update():
-            self.warn(warning)
         for warning in self._schedule.list_warnings() if outcome.status in FINISHED else ():
             self.warn(warning)
         details = {**outcome.details, "peak_memory_bytes": peak_memory()}
@@ -306,7 +302,6 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "clients": experiment.budget.clients,
         "attackers": [*attackers(experiment.config["attack"], experiment.budget.clients)],
         "title": read_own_title(experiment.config["optimizer"]["name"]),
-        "weighable": can_weigh(experiment.config),
         "parameters": experiment.problem.parameters,
         "converted": experiment.problem.model.converted is not None,
         "execution": experiment.problem.model.converted
@@ -316,6 +311,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "peering": experiment.method.peering.told if experiment.method.peering else None,
         "pulls": experiment.method.optimizer.worker.pull,
         "step_flops": None,
+        "step_s": step_seconds(experiment) if experiment.spec.execution.is_simulated else None,
         "train_samples": data.size if data else None,
         "classes": data.classes if data else None,
         "kind": data.kind if data else None,

@@ -17,6 +17,7 @@ from distopt.runner.resume import Cut, extend, pick_up, require_same_inputs
 from distopt.system import gpus
 from distopt.training import building
 from distopt.training.checks import contract, probes
+from distopt.training.checks.fidelity import require_faithful
 from distopt.training.checks.runnable import require_runnable
 from distopt.training.checks.warnings import warnings_of
 from distopt.training.plan import module_device
@@ -98,6 +99,8 @@ def check(experiments: Sequence[Experiment]) -> list[list[str]]:
     launcher = load_launcher(first.config)
     contract_warnings = contract.check(first)
     require_runnable(first)
+    for experiment in experiments:
+        require_faithful(experiment)
     if not is_virtual(first.config):
         module_device.check_for_workers(first.config, model)
     run_warnings = [warnings_of(experiment) + launcher.check(experiment) for experiment in experiments]

@@ -10,10 +10,11 @@ from rich.console import Console
 
 from distopt import config as configuration
 from distopt import plugins
-from distopt.errors import ConfigError, DistoptError, out_of_memory, unwritten
+from distopt.errors import ConfigError, DistoptError, listed, out_of_memory, unwritten
 from distopt.launchers.failures import is_own_failure
 from distopt.launchers.interface import is_virtual, load_launcher
 from distopt.launchers.saved_state import LoopState
+from distopt.optimizers.robust import attackers
 from distopt.records import News, Watch
 from distopt.runner.display import Display, RunProgress
 from distopt.runner.kept import ActiveRun
@@ -25,6 +26,7 @@ from distopt.runs.stops import ABORTED, Cause, Stop
 from distopt.system import garbage, gpus, model_errors
 from distopt.system.signals import Interrupt
 from distopt.training.checks import probes
+from distopt.training.evaluation.evaluation_budget import describe_bounds
 from distopt.training.pipeline import debugging
 from distopt.training.plan import module_device
 from distopt.training.plan.experiment import Experiment
@@ -135,10 +137,25 @@ def _show_inferences(experiment: Experiment, console: Console, said: set[str]) -
     lines = list(dataset.told) if dataset else []
     lines += probes.told(experiment)
     lines += describe_muon(experiment)
+    lines += describe_bounds(experiment)
+    lines += _describe_workers(experiment)
     for line in lines:
         if line not in said:
             console.print(line, markup=False, soft_wrap=True, highlight=False)
             said.add(line)
+
+
+def _describe_workers(experiment: Experiment) -> list[str]:
+    """Return a line if only some of the workers train, and one if some attack."""
+    recipe, clients = experiment.spec.recipe, experiment.budget.clients
+    lines = []
+    if clients < recipe.clients.total:
+        lines.append(f"{recipe.optimizer.label} uses {experiment.workers} of the {recipe.clients.total} workers")
+    if attacking := attackers(recipe.attack, clients):
+        lines.append(
+            f"{recipe.attack.label}: {len(attacking)} of {clients} workers attack ({listed(map(str, attacking), 10)})"
+        )
+    return lines
 
 
 def _open_folders(runs: Sequence[ActiveRun], watch: Watch, resources: ExitStack) -> None:

@@ -33,12 +33,17 @@ class Stream:
         self._size = 0  # bytes of the file that hold complete batches
         self._rows: list[dict[str, Any]] = []
         self._unwritten = bytearray()  # the batches that follow those bytes
+        self._replacement: list[dict[str, Any]] = []  # of the last rows
         self._flushed = time.monotonic()
 
     def append(self, rows: Sequence[dict[str, Any]]) -> None:
         """Append rows in memory."""
         self._rows += rows
         self.count += len(rows)
+
+    def replace_last(self, rows: Sequence[dict[str, Any]]) -> None:
+        """Put rows in the place of as many last ones, which no others follow. The next flush writes them."""
+        self._replacement = [*rows]
 
     def flush_if_due(self) -> None:
         """Write the rows in memory, if the last flush was `FLUSH_S` seconds ago."""
@@ -89,6 +94,22 @@ class Stream:
 
     def _flush(self) -> None:
         self._flushed = time.monotonic()
+        self._write_rows()
+        if self._replacement:
+            self._write_replacement()
+
+    def _write_replacement(self) -> None:
+        """Change the file in one step, since checkpoints count its rows."""
+        table = _read_stream(self._path)
+        if table is None:
+            raise OSError(errno.EIO, "It has lost rows", str(self._path))
+        kept = table[: table.num_rows - len(self._replacement)].to_batches()
+        content = _serialize(table.schema, *kept, pa.RecordBatch.from_pylist(self._replacement, schema=table.schema))
+        write_atomically(self._path, content)
+        self._size = len(content)
+        self._replacement = []
+
+    def _write_rows(self) -> None:
         if self._rows:
             self._serialize_rows()
         if not self._unwritten:

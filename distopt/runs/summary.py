@@ -56,6 +56,7 @@ def summarize(
     and `_best` for each split and metric evaluated. `consensus_distance_final` of workers without a server. `wide_up`,
     `wide_down`: bytes between the servers of regions and the one above, where there are any. `order_cv`: see
     `metrics.order.variation`. `checkpoint_s`: the part of `time_s` for which checkpoints paused real workers, if any.
+    `skipped_updates`: that had too few commits for a robust fold, if any.
     """
     commits, evals = ({name: np.asarray(table[name]) for name in map(str, table)} for table in (commits, evals))
     time_s, train_samples = _train_time(commits, evals), info.get("train_samples")
@@ -85,7 +86,7 @@ def summarize(
         "bytes_per_s_peak": traffic.peak(commits, exchanges),
         "hidden_share": traffic.hidden_share(exchanges),
     }
-    values |= _windows(commits)
+    values |= _windows(commits) | _count_skipped(commits)
     applied = flagged(commits, "accepted", True)
     for column, names in (("staleness", ("mean", "std", "q95", "max")), ("distance", ("mean", "q95", "max"))):
         numbers = staleness.describe(commits[column][applied])
@@ -103,6 +104,15 @@ def summarize(
         is_alone = np.isnan(evals[CONSENSUS]) & np.isfinite(evals["loss"])  # the others have finished
         values[f"{CONSENSUS}_final"] = float([math.nan, *evals[CONSENSUS][~is_alone]][-1])
     return {name: None if isinstance(v, float) and not math.isfinite(v) else v for name, v in values.items()}
+
+
+def _count_skipped(commits: Table) -> dict[str, int]:
+    """Return how many updates a robust fold has skipped for their few commits, if there are any."""
+    if "fold_distance" not in commits:
+        return {}
+    is_skipped = np.isnan(commits["fold_distance"]) & staleness.is_applied(commits)
+    is_skipped &= np.isfinite(commits["commit_norm"])  # else training has diverged
+    return {"skipped_updates": len(np.unique(commits["update"][is_skipped]))} if is_skipped.any() else {}
 
 
 def _refused(commits: Table) -> dict[str, float]:

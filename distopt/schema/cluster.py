@@ -33,6 +33,7 @@ ACCELERATORS = {
     "tpu_v5e": Peaks(197, 197, 33),
 }
 HERE = "here"  # in place of an accelerator: a step is timed on this machine
+LEAST_STEP_S = 0.01  # of a step whose time is not given; a small network takes about that on one core
 
 
 def _sane(check: Check) -> Check:
@@ -50,7 +51,7 @@ SETTINGS = {
     "cluster.name": Setting(RESULTS, WORD, text=Text.NAME),
     "cluster.start_s": Setting(RESULTS, _NOT_NEGATIVE),
     "cluster.proxy_for": Setting(RESULTS, or_null(_sane(number(1))), absent=None),
-    "cluster.step.seconds": Setting(RESULTS, _POSITIVE, title="steps of {} s"),
+    "cluster.step.seconds": Setting(RESULTS, or_null(_POSITIVE), title="steps of {} s"),
     "cluster.step.accelerator": Setting(RESULTS, or_null(one_of(*ACCELERATORS, HERE)), absent=None),
     "cluster.step.mfu": Setting(
         RESULTS, _sane(number(0, 1, above=True)), absent=0.4, needs=("cluster.step.accelerator",)
@@ -96,5 +97,7 @@ SETTINGS = {
     "cluster.failures.mean_time_s": Setting(RESULTS, _NO_LIMIT),
     "cluster.failures.downtime_s": Setting(RESULTS, _NOT_NEGATIVE, needs=("cluster.failures.mean_time_s",)),
     "cluster.failures.trace": Setting(RESULTS, or_null(WORD._replace(words="a path")), absent=None, text=FILE),
-    "cluster.failures.detection_s": Setting(RESULTS, _NOT_NEGATIVE, absent=0.1),
+    "cluster.failures.detection_s": Setting(
+        RESULTS, _NOT_NEGATIVE, absent=0.1, needs=("cluster.failures.mean_time_s", "cluster.failures.trace")
+    ),
 }

@@ -115,7 +115,7 @@ def build_workloads(overrides: Overrides, config_dir: str | None = None) -> list
         contenders = build_contenders(shared.merge(place), config_dir)
         config = contenders[0].config()
         if "cluster" in place and not is_virtual(config):
-            raise ConfigError(f"cluster={shared['cluster']}: only simulation uses a cluster model; add launcher=sim")
+            raise ConfigError(f"cluster={shared['cluster']}: only simulation uses a cluster model; set launcher=sim")
         if place:
             output = {"output": quoted(str(Path(config.output) / name))}
             contenders = build_contenders(shared.merge(place, output), config_dir)

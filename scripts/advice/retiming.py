@@ -20,7 +20,7 @@ SETTINGS = (
     "fragments.overlap=4 fragments.blend=0.5",
     "optimizer=sgp optimizer.window=4 local.learning_rate=0.01 optimizer.overlap=1",
     *(
-        f"optimizer={name} optimizer.window={window} local.learning_rate=0.01"
+        f"optimizer={name} optimizer.window={window} local=adam local.learning_rate=0.01"
         for name in ("agn", "adag", "fedbuff")
         for window in (2, 8, 32)
     ),

@@ -8,9 +8,10 @@ import pytest
 import distopt
 from distopt.cli import main
 from distopt.config import compose, validate
+from distopt.errors import ConfigError
 from distopt.launchers.inprocess import engine_plan
 from distopt.training.building import build
-from distopt.training.checks.warnings import warnings_of
+from distopt.training.checks.fidelity import require_faithful
 from tests.absences.tools import (
     CONTINUE,
     COSINE,
@@ -240,11 +241,12 @@ def test_a_replay_takes_the_failures_from_its_run(tmp_path, failures):
     assert replayed.commits[["loss", "rate"]].equals(run.commits[["loss", "rate"]])
 
 
-def test_scaffold_says_when_it_cannot_use_its_rules_for_partial_participation(tmp_path):
+def test_scaffold_is_refused_when_it_cannot_use_its_rules_for_partial_participation(tmp_path):
     overrides = f"optimizer=scaffold {write_trace(tmp_path, HALF_ABSENT, ROUNDS)}"
-    assert warnings_of(build_task(overrides)) == []
-    (warning,) = warnings_of(build_task(f"{overrides} cluster.failures.mean_time_s=1"))
-    assert "treats the clients of each round as if they were all" in warning
+    require_faithful(build_task(overrides))
+    with pytest.raises(ConfigError, match="must lose no state or commit"):
+        require_faithful(build_task(f"{overrides} cluster.failures.mean_time_s=1"))
+    require_faithful(build_task(f"{overrides} cluster.failures.mean_time_s=1 resume={tmp_path}"))
 
 
 def test_without_a_barrier_no_window_is_computed_ahead_for_a_worker_that_misses_rounds(tmp_path):

@@ -9,6 +9,7 @@ from distopt.errors import ConfigError
 from distopt.launchers import sim
 from distopt.launchers.inprocess import engine_plan
 from distopt.runs import results
+from distopt.training.checks.warnings import warnings_of
 from distopt.training.worker.worker_programs import draw_initial_values
 from distopt.trees import named
 from scripts.chaos.disturb import recorded
@@ -147,22 +148,19 @@ def test_what_cannot_come_and_go_is_refused(tmp_path, overrides, rows, message):
         sim.check(build_task(f"{overrides} {write_trace(tmp_path, rows, ROUNDS)}"))
 
 
-@pytest.mark.parametrize(
-    ("overrides", "message"),
-    [
-        (CONTINUE, "continue has no effect"),
-        ("cluster.failures.mean_time_s=1", "detection_s has no effect"),
-        (RANDOM, None),
-    ],
-)
-def test_settings_without_effect_warn(overrides, message):
-    warnings = sim.check(build_task(f"optimizer=diloco {overrides}"))
-    assert any(message in warning for warning in warnings) if message else not warnings
+@pytest.mark.parametrize(("overrides", "is_idle"), [("cluster.failures.detection_s=3", True), (RANDOM, False)])
+def test_the_time_to_notice_a_failure_has_no_effect_without_failures(overrides, is_idle):
+    warnings = warnings_of(build_task(f"optimizer=diloco {overrides}"))
+    assert ["detection_s=3 has no effect" in warning for warning in warnings] == [True] * is_idle
 
 
 @pytest.mark.threads
 def test_real_asynchronous_workers_sample_clients(tmp_path, capsys):
-    overrides = [each for each in list_overrides(f"{FEDBUFF} workers=5 stop.updates=60") if "launcher" not in each]
+    overrides = [
+        each
+        for each in list_overrides(f"{FEDBUFF} workers=5 stop.updates=60")
+        if not each.startswith(("launcher", "cluster"))
+    ]
     run = distopt.run([*overrides, "launcher=ray", f"output={tmp_path}"])
     assert (run.commits["client"] % 2 == run.commits["worker"]).all()
     assert any("some train 50% more often" in warning for warning in run.info["warnings"])

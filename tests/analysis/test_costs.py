@@ -61,12 +61,13 @@ def test_each_cost_is_a_sum_over_commits_and_each_column_a_metric(tmp_path, meth
     update = evals[evals["time_s"] == row["time_to_hold_s"]]["update"].max()
     commits = run.commits[run.commits["time_s"] <= row["time_to_hold_s"]]
     assert 0 < update < run.summary["updates"]
-    assert row["updates_to_hold"] == commits["update"].nunique() == update
+    regions = run.config["optimizer"].get("regions", 1)
+    assert commits["update"].nunique() == update
+    assert row["updates_to_hold"] == update // regions
     assert row["samples_to_hold"] == commits["samples"].sum()
     assert row["epochs_to_hold"] == commits["samples"].sum() / run.info["train_samples"]
     assert row["bytes_up_to_hold"] == commits["bytes_up"].sum()
-    others = commits.filter(regex="^wide_").sum().sum() + counts_replies * commits["bytes_down"].sum()
-    assert row["bytes_to_hold"] == commits["bytes_up"].sum() + others
+    assert row["bytes_to_hold"] == commits["bytes_up"].sum() + counts_replies * commits["bytes_down"].sum()
     assert np.isnan(row["tokens_to_hold"])
 
     built = building.build(validate(compose(overrides)))

@@ -154,20 +154,20 @@ def test_a_trace_needs_a_file(settings):
 
 
 @pytest.mark.parametrize(
-    ("control", "same", "warning"),
+    ("control", "same"),
     [
-        ("cluster.stragglers.workers=[0] cluster.stragglers.factor=1", "", "factor=1 makes nobody slower"),
-        ("cluster.stragglers.chance=0.5 cluster.stragglers.factor=1", "", "factor=1 makes nobody slower"),
-        ("cluster.stragglers.per=step", "", "per=step has no effect"),
-        ("cluster.stragglers.factor=4", "", "factor=4 has no effect"),
-        ("cluster.step.cv=0", "cluster.step.law=deterministic", "law=gamma constant"),
-        ("cluster.server.law=pareto", "", "law=pareto constant"),
+        ("cluster.stragglers.workers=[0] cluster.stragglers.factor=1", ""),
+        ("cluster.stragglers.chance=0.5 cluster.stragglers.factor=1", ""),
+        ("cluster.stragglers.per=step", ""),
+        ("cluster.stragglers.factor=4", ""),
+        ("cluster.step.cv=0", "cluster.step.law=deterministic"),
+        ("cluster.server.law=pareto", ""),
     ],
 )
-def test_a_neutral_value_is_a_control_with_a_warning(tmp_path, control, same, warning):
+def test_a_neutral_value_is_a_control(tmp_path, control, same):
     problem = f"launcher=sim model=booth dataset=none local=sgd workers=2 stop.updates=4 output={tmp_path}"
     neutral = distopt.run(f"{problem} {control}")
     plain = distopt.run(f"{problem} {same}")
     assert neutral.commits["time_s"].tolist() == plain.commits["time_s"].tolist()
-    (added,) = set(neutral.info["warnings"]) - set(plain.info["warnings"])
-    assert warning in added
+    added = set(neutral.info["warnings"]) - set(plain.info["warnings"])
+    assert ["factor=4 has no effect" in warning for warning in added] == [True] * control.endswith("factor=4")

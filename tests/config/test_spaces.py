@@ -79,11 +79,13 @@ def test_a_configuration_from_an_applications_own_hydra_may_have_spaces():
     assert validate(config) == validate(compose_unchecked([]))
 
 
-def test_the_papers_inner_optimizer_is_searched_unless_the_user_chose_one():
+def test_a_second_inner_optimizer_is_searched_unless_the_user_chose_one():
     (fedopt,) = build_contenders(Overrides.parse(["optimizer=fedopt"]))
-    assert [(each.config().local.name, each.space["local.learning_rate"].high) for each in fedopt.variants] == [
-        ("sgd", 1)
-    ]
+    assert (fedopt.config().local.name, fedopt.space["local.learning_rate"].high) == ("sgd", 1)
+    assert [each.config().local.name for each in fedopt.variants] == ["adam"]
+    turned = fedopt.lead_with("adam")
+    assert [each.config().local.name for each in (turned, *turned.variants)] == ["adam", "sgd"]
+    assert (turned.space, turned.variants[0].space) == (fedopt.variants[0].space, fedopt.space)
     for word in ("local=adam", "local.learning_rate=0.01"):
         assert build_contenders(Overrides.parse(["optimizer=fedopt", word]))[0].variants == ()
 

@@ -45,8 +45,7 @@ def test_without_a_queue_the_run_is_that_of_an_immediate_pull(tmp_path):
     assert_same(queued.commits, immediate.commits, REPEATED)
 
 
-@pytest.mark.parametrize(("optimizer", "warns"), [("aeasgd", True), ("ssp", True), ("averaging", False)])
-def test_other_rules_are_unaffected(tmp_path, optimizer, warns):
+@pytest.mark.parametrize("optimizer", ["aeasgd", "ssp", "averaging"])
+def test_other_rules_are_unaffected(tmp_path, optimizer):
     queued, immediate = (run(tmp_path, f"optimizer={optimizer} {BUSY} {more}") for more in (QUEUED, ""))
     assert_same(queued.commits, immediate.commits, REPEATED)
-    assert any(f"{QUEUED} has no effect" in each for each in queued.info["warnings"]) == warns

@@ -53,12 +53,9 @@ def test_divided_workers_agree_with_one_device_hold_less_and_resume(there, words
     assert_close(divided.center, there(train, one, checkpoint)[3].center)
 
 
-def test_devices_that_are_missing_or_unused_are_told(monkeypatch):
+def test_devices_that_are_missing_are_told():
     with pytest.raises(ConfigError, match=r"launcher.devices=64: JAX has \d+ here"):
         sim.check(built("launcher.devices=64"))
-    monkeypatch.setattr(jax, "local_device_count", lambda: 4)
-    assert "than 2 workers need" in str(sim.check(built("launcher.devices=4", "workers=2")))
-    assert "launcher.devices=4 has no effect" in str(sim.check(built("launcher.devices=4", "on_bad_commit=drop")))
 
 
 def window(words):

@@ -23,7 +23,10 @@ def test_curve_takes_one_split_and_any_axis():
         }
     )
     commits = folders.commits(updates=3)
-    options = {"sent": sent_by(evals, commits), "train_samples": 320}
+    options = {
+        "sent": sent_by(evals, commits, "bytes_up") + sent_by(evals, commits, "bytes_down"),
+        "train_samples": 320,
+    }
     ends = {axis: curve(evals, x=axis, **options).x[-1] for axis in ("time", "updates", "samples", "bytes", "epochs")}
     assert ends == {"time": 5, "updates": 2, "samples": 640, "bytes": 2 * 4000, "epochs": 2}
     assert curve(evals, "loss", "train").y.tolist() == [2.0, 1.0]
@@ -33,7 +36,8 @@ def test_curve_takes_one_split_and_any_axis():
 def test_bytes_of_a_barrier_count_all_its_commits():
     commits = folders.commits(updates=4).assign(update=[1, 1, 2, 2])
     evals = folders.evals(points=3, updates=2)
-    assert curve(evals, x="bytes", sent=sent_by(evals, commits)).x.tolist() == [0, 8000, 16000]
+    both_ways = sent_by(evals, commits, "bytes_up") + sent_by(evals, commits, "bytes_down")
+    assert curve(evals, x="bytes", sent=both_ways).x.tolist() == [0, 8000, 16000]
 
 
 @pytest.mark.parametrize(("axis", "word"), [("epochs", "train_samples"), ("bytes", "commits"), ("miles", "updates")])

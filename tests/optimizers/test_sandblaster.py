@@ -16,6 +16,7 @@ from distopt.optimizers.sandblaster import Commit, Coordinator, Sums, sandblaste
 from distopt.rules import Commits, Update
 from distopt.schema.choices import packaged
 from distopt.testing import train
+from distopt.training.checks.fidelity import require_faithful
 from distopt.training.checks.warnings import warnings_of
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker.batches import portion_indices
@@ -172,13 +173,13 @@ def test_settings_of_a_local_method_that_would_have_no_effect_are_refused(key: s
         ({"model": {"name": "booth", "start": [1.0, 1.0], "noise": 0.5}}, "model.noise=0.5"),
     ],
 )  # fmt: skip
-def test_models_that_are_another_function_in_every_pass_are_warned_of(options: dict[str, Any], word: str) -> None:
+def test_models_that_are_another_function_in_every_pass_are_refused(options: dict[str, Any], word: str) -> None:
     built = experiment("sandblaster", workers=3, settings=SETTINGS, **options)
-    [warning] = warnings_of(built)
-    assert word in warning
+    with pytest.raises(ConfigError, match=word):
+        require_faithful(built)
     setting = word[6 : word.index("=")]
     exact = experiment(
         "sandblaster", workers=3, settings=SETTINGS, **options | {"model": options["model"] | {setting: 0.0}}
     )
-    assert warnings_of(exact) == []
-    assert warnings_of(experiment("averaging", workers=3, **options)) == []
+    require_faithful(exact)
+    require_faithful(experiment("averaging", workers=3, **options))

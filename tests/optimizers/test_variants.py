@@ -135,8 +135,6 @@ def momentous(alpha: float, *, synchronous: bool) -> DistributedOptimizer:
 @pytest.mark.parametrize(
     ("optimizer", "workers", "window", "word"),
     [
-        (agn(), 20, 12, "12.4"),
-        (adag(gamma=1.0), 40, 10, "25.1"),
         (easgd(rho=5, elastic_learning_rate=0.01), 40, 10, "0.0488"),
         (aeasgd(rho=5, elastic_learning_rate=0.3), 2, 10, "above 1"),
         (aeasgd(rho=1, elastic_learning_rate=0.0391, atomic=False), 40, 10, "above 2 s / (1 + s) = 0.039 with"),
@@ -162,10 +160,6 @@ def test_known_bounds_warn(optimizer: DistributedOptimizer, workers: int, window
 )
 def test_settings_within_the_bounds_do_not_warn(optimizer: DistributedOptimizer) -> None:
     assert optimizer.warnings(16, 10) == []
-
-
-def test_a_window_on_its_bound_does_not_warn() -> None:
-    assert agn().warnings(2, 1) == []  # 2 sin(π / 6) = 1
 
 
 def test_a_run_says_which_bounds_it_exceeds() -> None:

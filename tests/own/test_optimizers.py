@@ -140,10 +140,10 @@ def test_a_wrong_name_is_told_with_the_right_ones(words, told):
         compose(words)
 
 
-def test_random_numbers_that_compilation_would_freeze_give_a_warning():
+def test_random_numbers_that_compilation_would_freeze_are_refused():
     edit("mine.py", "leaf.sum(0)", "leaf.sum(0) + __import__('numpy').random.normal(size=2)")
-    (warning,) = warnings_of("optimizer=mine.py")
-    assert "two calls of its rules differ" in warning
+    with pytest.raises(ConfigError, match="two calls of its rules differ"):
+        warnings_of("optimizer=mine.py")
 
 
 @pytest.mark.parametrize("name", ["mine.py", "mine:scaled"])

@@ -1,5 +1,6 @@
 """A law: in every wrapper and exchange mode, an own rule follows its equations or is refused before training."""
 
+from contextlib import nullcontext
 from pathlib import Path
 from typing import get_args
 
@@ -173,14 +174,13 @@ def test_a_refusal_names_what_the_server_of_a_region_lacks(worker):
 
 
 @pytest.mark.parametrize(
-    ("part", "blend", "warns"),
+    ("part", "blend", "differs"),
     [("layers", 0.5, True), ("noise", 0.5, True), ("noise", 0, False), ("steps", 0.5, False)],
 )
-def test_fragments_warn_of_an_update_that_differs_on_a_flat_array(part, blend, warns):
+def test_fragments_refuse_an_update_that_differs_on_a_flat_array(part, blend, differs):
     task = f"launcher=sim model=logistic steps=2 evaluate.points=1 optimizer=rules.py:rules optimizer.part={part}"
-    run = distopt.run(task, f"fragments.blend={blend}")
-    assert run.finished
-    assert any("one flat array" in warning for warning in run.info["warnings"]) == warns
+    with pytest.raises(ConfigError, match="one flat array") if differs else nullcontext():
+        assert distopt.run(task, f"fragments.blend={blend}").finished
 
 
 def test_fragments_refuse_own_replies():

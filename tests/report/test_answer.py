@@ -9,7 +9,6 @@ from itertools import product
 import pandas as pd
 import pytest
 
-import distopt
 from distopt.analysis.comparison.compare import compare_runs
 from distopt.analysis.comparison.sources import gather
 from distopt.analysis.findings import KINDS, Finding
@@ -45,7 +44,8 @@ def test_a_sweep_of_five_methods_on_two_workloads_fits_one_screen(tmp_path):
     screen = show(tmp_path)
     assert len(screen.splitlines()) <= 35
     assert max(map(len, screen.splitlines())) <= 100
-    assert "more in the report)\n  ADAG and Downpour SGD: the only run became unstable." in screen
+    assert "Caveats\n  ADAG and Downpour SGD: the only run became unstable." in screen
+    assert "window 1 (synchronous SGD), 2 (local SGD)" in " ".join(screen.split())
 
 
 def test_caveats_are_merged_ordered_and_counted(tmp_path):
@@ -134,24 +134,11 @@ def test_many_workloads_become_rows(tmp_path):
     assert [row.endswith("*") for row in rows] == [False] * 4 + [True] * 4
 
 
-@pytest.mark.parametrize(
-    ("batch_size", "step", "is_said"),
-    [(64, {}, True), (32, {}, False), (64, {"seconds": 0.02}, False), (64, {"accelerator": "a100"}, False)],
-)
-def test_equal_step_times_for_unequal_work_are_a_caveat(tmp_path, batch_size, step, is_said):
-    write_run(tmp_path, "agn", batch_size=32, cluster={"step": {"seconds": 0.01}})
-    write_run(tmp_path, "adag", batch_size=batch_size, cluster={"step": {"seconds": 0.01} | step})
-    assert ("step_time" in read_caveats(tmp_path)) == is_said
-
-
-def test_an_order_near_round_robin_and_lost_workers_are_caveats(tmp_path):
+def test_lost_workers_are_a_caveat(tmp_path):
     events = pd.DataFrame([Event(5, 1.0, 1, "lost")])
     events.to_parquet(write_run(tmp_path, "agn", facts=folders.info(clock="wall")) / "events.parquet")
     write_run(tmp_path, "adag", facts=folders.info(clock="wall"))
-    for run, order_cv in zip(sorted(tmp_path.iterdir()), (0.9, 0.1), strict=True):
-        (run / "summary.json").write_text(json.dumps({**distopt.load(run).summary, "order_cv": order_cv}))
-    caveats = read_caveats(tmp_path)
-    assert [caveats[kind].partition(":")[0] for kind in ("lost", "round_robin")] == ["AGN", "ADAG"]
+    assert read_caveats(tmp_path)["lost"].partition(":")[0] == "AGN"
 
 
 @pytest.mark.parametrize(("metric", "sign"), [("accuracy", "≥"), ("loss", "≤")])

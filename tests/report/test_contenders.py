@@ -42,10 +42,12 @@ def test_a_sweep_and_a_tuning_have_the_same_contenders(tmp_path):
     assert read_group(tmp_path).rivals == [contender.label for contender in tuned]
 
 
-def test_a_choice_that_follows_from_the_optimizer_is_not_in_its_name(tmp_path):
+def test_rows_name_their_inner_optimizer_where_they_differ_in_it(tmp_path):
     write_run(tmp_path, "fedavg", local={"name": "sgd", "learning_rate": 0.1})
-    write_run(tmp_path, "fedprox")
+    write_run(tmp_path, "fedprox", local={"name": "sgd", "learning_rate": 0.1})
     assert read_group(tmp_path).rivals == ["fedavg", "fedprox"]
+    write_run(tmp_path, "adag")
+    assert read_group(tmp_path).rivals == ["adag local=adam", "fedavg local=sgd", "fedprox local=sgd"]
 
 
 @pytest.mark.parametrize(

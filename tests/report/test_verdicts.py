@@ -5,10 +5,12 @@ import pytest
 import distopt
 from distopt.analysis.comparison.contention import describe_sharing
 from distopt.analysis.comparison.sources import gather
+from distopt.report.answer.caption import write_caption
 from distopt.report.answer.screen import render_screen
 from distopt.report.comparison.compare import compare_runs
+from distopt.report.labels import Names
 from scripts.tools import folders
-from tests.report.comparison.curves import read_caveats, read_statements, read_table, write_run
+from tests.report.comparison.curves import read_statements, read_table, write_run
 
 
 @pytest.fixture
@@ -111,7 +113,6 @@ def test_no_winner_is_named_where_evaluations_or_seeds_cannot_tell(tmp_path, arr
         write_run(tmp_path, "agn", arrival_s=arrival_s, seed=seed)
         write_run(tmp_path, "adag", arrival_s=10, seed=seed)
     assert read_statements(tmp_path) == [statement]
-    assert ("seeds" in read_caveats(tmp_path)) == (len(arrivals) < 6)
 
 
 @pytest.mark.parametrize(
@@ -132,9 +133,9 @@ def test_who_shares_processors(tmp_path, hosted, resources, expected):
 
 def test_table_figure_and_report_say_that_cores_were_shared(tmp_path, capsys):
     write_run(tmp_path, "agn", facts=folders.info(clock="wall", actors=[{"workers": [0, 1, 2, 3]}]))
-    assert "4 workers shared 1 core, so" in read_table(tmp_path, capsys)
+    assert "4 workers shared 1 core" in read_table(tmp_path, capsys)
     assert "4 workers shared 1 core" in distopt.plot(tmp_path, names="overview")["overview"].get_supxlabel()
-    assert "4 workers shared 1 core" in read_caveats(tmp_path)["sharing"]
+    assert "4 workers shared 1 core" in write_caption(compare_runs(gather([tmp_path])).rank(), Names())
 
 
 @pytest.mark.parametrize("outer_rate", [0.7, 0.01])

@@ -59,7 +59,8 @@ def test_bytes_per_second_count_each_message_once(facts, settings, rate):
 
 def test_workers_that_add_up_among_themselves_send_each_message_once(tmp_path):
     ring = {"name": "homogeneous", "network": {"collective": "ring"}}
-    run = load(folders.write(tmp_path / "a", settings=folders.config(cluster=ring)))
+    commits = folders.commits().assign(bytes_down=1000)
+    run = load(folders.write(tmp_path / "a", settings=folders.config(cluster=ring), commit_rows=commits))
     assert (run.sent[-1], run.summary["bytes_per_s_mean"]) == pytest.approx((200_000, 10_000))
 
 

@@ -8,7 +8,7 @@ import yaml
 
 from distopt import rules
 from distopt.config import compose, validate
-from distopt.schema.choices import descriptions, packaged
+from distopt.schema.choices import descriptions, packaged, read_presets
 from distopt.settings import flat
 from scripts.references import api, configuration, examples, optimizers
 from scripts.references.config_files import read_config_file
@@ -45,10 +45,11 @@ def test_a_page_has_equations_all_settings_and_a_linked_source():
         assert re.findall(r"arXiv:([\d.]*\d)", page) == re.findall(r"\(https://arxiv.org/abs/(.*?)\)", page)
 
 
-def test_a_command_has_the_inner_optimizer_that_a_tuning_tries_as_its_papers():
+def test_a_command_has_an_inner_optimizer_that_a_tuning_tries():
     for method in optimizers.read_methods():
         inner = read_config_file(f"optimizer/{method.name}").tune.get("local")
-        assert not inner or f"local={inner}" in method.overrides.split()
+        of_paper = inner if read_presets(method.name)["local"] == "adam" else read_presets(method.name)["local"]
+        assert not inner or f"local={of_paper}" in method.overrides.split()
 
 
 @pytest.mark.parametrize("name", mark_repetitions(descriptions("optimizer"), ["fednova", "scaffold", "sgp"]))

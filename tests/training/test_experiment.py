@@ -74,8 +74,7 @@ def test_what_distorts_results_is_said() -> None:
     assert "clients.weighting=samples" in weights
     assert warnings_of(experiment("optimizer=averaging", "workers=4", "epochs=200")) == []
     assert warnings_of(experiment("optimizer=adag", *uneven)) == []
-    assert any("fewer samples" in warning for warning in warnings_of(experiment("workers=2", "batch_size=1000")))
-    assert any("less than one window" in warning for warning in warnings_of(experiment("epochs=0.1")))
+    assert warnings_of(experiment("workers=2", "batch_size=1000")) == warnings_of(experiment("epochs=0.1")) == []
     regions = ["optimizer=hierarchical", "workers=4", "epochs=null", "stop.updates=20"]
     assert warnings_of(experiment(*regions, "optimizer.period=10")) == []
     assert "only when training ends" in warnings_of(experiment(*regions, "optimizer.period=11"))[0]

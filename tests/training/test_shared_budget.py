@@ -108,7 +108,9 @@ def test_no_checkpoint_after_a_cut_round_serves_a_longer_run(tmp_path):
 def test_real_workers_behind_a_barrier_count_their_steps_and_get_the_bits_of_equal_limits(tmp_path, name):
     settings = list_overrides(f"optimizer={name} {SHARED} {COSINE} output={tmp_path}")
     simulated = distopt.run(settings)
-    real = distopt.run([*(setting for setting in settings if not setting.startswith("launcher")), CONTINUE])
+    real = distopt.run(
+        [*(setting for setting in settings if not setting.startswith(("launcher", "cluster"))), CONTINUE]
+    )
     columns = ["update", "worker", "steps", "rate", "loss"]
     assert real.commits[columns].equals(simulated.commits[columns])
     assert main(["replay", str(simulated.folder)]) == 0
@@ -151,7 +153,7 @@ def test_a_run_trains_for_longer_and_replays(tmp_path, capsys, overrides):
     steps = 900 if is_real else 39  # a real run must last until the driver asks for a checkpoint
     settings = list_overrides(f"{SHARED} {COSINE} schedule.length={steps} steps={steps} {overrides} stop.updates=5000")
     settings += [f"checkpoint.every={steps // 4}", f"evaluate.every={steps}", f"output={tmp_path}"]
-    settings = [setting for setting in settings if not (is_real and setting.startswith("launcher.width"))]
+    settings = [setting for setting in settings if not (is_real and setting.startswith(("launcher.width", "cluster")))]
     first = distopt.run(settings)
     with pytest.raises(ResultsError, match=f"already used up steps={steps}"):
         distopt.run([f"resume={first.folder}", "stop.updates=6000"])
@@ -195,7 +197,7 @@ def test_unequal_shards_behind_a_barrier_get_full_rounds(tmp_path):
 @pytest.mark.threads
 def test_real_regions_end_soon_after_their_total_and_replay(tmp_path, capsys):
     settings = list_overrides(f"optimizer=halos optimizer.period=4 {SHARED} steps=300 {COSINE} output={tmp_path}")
-    run = distopt.run([setting for setting in settings if not setting.startswith("launcher")])
+    run = distopt.run([setting for setting in settings if not setting.startswith(("launcher", "cluster"))])
     assert run.status == "done"
     assert 1200 <= run.commits["steps"].sum() < 1500
     assert main(["replay", str(run.folder)]) == 0
@@ -236,6 +238,8 @@ def test_a_real_server_compiles_every_size_of_round_before_the_clock_starts(tmp_
 def test_a_quorum_that_all_join_keeps_the_total(tmp_path, overrides):
     quorum = "optimizer=diloco optimizer.window=25 quorum.size=3 quorum.grace=30"
     settings = list_overrides(f"{SHARED} {quorum} {overrides} output={tmp_path}")
-    run = distopt.run([each for each in settings if not ("ray" in overrides and each.startswith("launcher.width"))])
+    run = distopt.run(
+        [each for each in settings if not ("ray" in overrides and each.startswith(("launcher.width", "cluster")))]
+    )
     assert run.commits["steps"].tolist() == [25] * 4 + [15] * 4
     assert main(["replay", str(run.folder)]) == 0

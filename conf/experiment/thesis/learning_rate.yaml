@@ -11,6 +11,9 @@ defaults:
 epochs: 5
 optimizer:
   window: 1
+cluster:
+  step:
+    seconds: 0.01
 hydra:
   sweeper:
     params:

@@ -2,13 +2,11 @@
 
 import math
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 
 from distopt.analysis.budgets import is_undertrained, suggest_longer_sweep
 from distopt.analysis.comparison.contenders import RELEASE
-from distopt.analysis.comparison.contention import warn_of_sharing
-from distopt.analysis.comparison.grouping import Group, describe_unequal, rank_values, settings
-from distopt.analysis.comparison.presets import warn_of_group
+from distopt.analysis.comparison.grouping import Group, rank_values
 from distopt.analysis.comparison.untuned import list_untuned
 from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
@@ -17,15 +15,12 @@ from distopt.analysis.standings import Place, Standings
 from distopt.analysis.tuning.recovered import stored_audit
 from distopt.analysis.verdicts import Verdict
 from distopt.errors import ResultsError, listed
-from distopt.metrics.order import is_round_robin
-from distopt.metrics.statistics import FEWEST
 from distopt.runs.health import Health, has_failed, read_health
 from distopt.runs.results import Run, read_columns
 from distopt.schema.costs import TIME
 
 COARSE = 0.15  # share of a time by which it may be late without a finding
 DENSER = 10  # times as many evaluations that the remedy asks for
-WORK = ("batch_size", "dataset.context")  # with the model's size, these decide the work of a step
 
 
 def audit_workload(standings: Standings, goal: Goal) -> Iterator[Finding]:
@@ -36,21 +31,12 @@ def audit_workload(standings: Standings, goal: Goal) -> Iterator[Finding]:
         yield from audit_end(place.name, place.entry.runs, goal)
         if any(map(_has_lost_workers, place.entry.runs)):
             yield Finding("lost", place.name, "workers were lost; see events.parquet in the runs' folders")
-        if all(is_round_robin(run.summary.get("order_cv")) for run in place.entry.runs):
-            yield Finding("round_robin", place.name, "commits came nearly in round robin, the least stable order")
     if goal.target is not None:
         yield from _check_resolution(standings)
-    seeds = min(place.entry.seeds for place in standings.places)
-    if standings.is_contested and standings.leaders and seeds < FEWEST:
-        yield Finding("seeds", None, f"a verdict needs {FEWEST} seeds")
 
 
 def audit_group(group: Group) -> Iterator[Finding]:
     """Yield the findings on what sets the contenders of a group apart, besides their methods."""
-    if confounded := warn_of_group(group):
-        yield Finding("presets", None, confounded)
-    if unequal := describe_unequal(group.runs):
-        yield Finding("settings", None, f"the rows also differ in {'; '.join(unequal)}")
     if untuned := list_untuned(group):
         yield Finding("untuned", None, f"untuned defaults ({listed(untuned, 5)}); see `distopt tune`")
     has_winner, lines = stored_audit(group.runs) or (True, [])  # of final runs that were taken out of an old tuning
@@ -66,22 +52,6 @@ def audit_releases(runs: Sequence[Run]) -> Iterator[Finding]:
         yield Finding("releases", None, f"{fact}; the changelog says which results have changed between them")
 
 
-def audit_clock(runs: Sequence[Run]) -> Iterator[Finding]:
-    """Yield the findings on what the times in one table measure."""
-    if sharing := warn_of_sharing(runs):
-        yield Finding("sharing", None, sharing)
-    work_by_seconds: dict[str, set[tuple[object, ...]]] = {}
-    for run in runs:
-        values = settings(run)
-        if run.finished and (seconds := read_step_seconds(values)):
-            work = (run.info.get("parameters"), *map(values.get, WORK))
-            work_by_seconds.setdefault(seconds, set()).add(work)
-    for seconds, works in work_by_seconds.items():
-        if len(works) > 1:
-            fact = f"a simulated step takes {seconds} s for any batch size and model"
-            yield Finding("step_time", None, f"{fact}; set cluster.step.accelerator")
-
-
 def audit_updates(standings: Standings) -> Iterator[Finding]:
     """Yield a finding if updates are the cost, and synchronous methods meet ones that update after every commit."""
     runs = {place.name: place.entry.runs[0] for place in standings.ranked if place.entry.runs}
@@ -90,13 +60,7 @@ def audit_updates(standings: Standings) -> Iterator[Finding]:
     is_mixed = single and len({run.optimizer for run in runs.values()}) > 1 and len(single) < len(runs)
     if standings.measure.is_timed and standings.measure.axis == "updates" and is_mixed:
         fact = f"an update of {listed(single)} is one worker's commit, and not a round"
-        yield Finding("updates", None, f"{fact}; to count all commits alike, take cost=bytes_up")
-
-
-def read_step_seconds(values: Mapping[str, str]) -> str | None:
-    """Return the time of a simulated step, unless it follows from the step's work or from a trace."""
-    is_derived = "cluster.step.accelerator" in values or values.get("cluster.step.law") == "trace"
-    return None if is_derived else values.get("cluster.step.seconds")
+        yield Finding("updates", None, f"{fact}; to count all commits alike, take cost=bytes")
 
 
 def audit_budget(shown: Sequence[Run], every: Sequence[Run]) -> Iterator[Finding]:

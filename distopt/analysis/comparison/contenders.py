@@ -19,6 +19,8 @@ RELEASE = "release"  # of distopt; it is text, although it looks like a number
 #: the groups that make up a method. An attack belongs to the workload: no sweep is won by choosing none.
 METHOD_GROUPS = tuple(group for group in TUNED if group != "attack")
 CHOICES = tuple(f"{group}.name" for group in METHOD_GROUPS)
+#: the choices that optimizers bring, each with the value of those that have no use for it
+PRESETS = {"local.name": "own", "topology.name": "none"}
 
 
 def label_contenders(contenders: Sequence[Overrides]) -> list[Label]:
@@ -39,14 +41,15 @@ def is_method_setting(key: str) -> bool:
 def name_contenders(configurations: Sequence[Settings]) -> list[Label]:
     """Return the contender of each configuration, given its settings.
 
-    A choice is not named if it follows from the optimizer, as that of a preset does. Each release of an optimizer is a
-    contender of its own.
+    A choice that follows from the optimizer, as that of a preset does, is named if another optimizer has another one.
+    Each release of an optimizer is a contender of its own.
     """
     optimizers = {settings[OPTIMIZER] for settings in configurations}
     swept = [
         key
         for key in (*CHOICES, RELEASE)
         if len({(settings[OPTIMIZER], settings.get(key)) for settings in configurations}) > len(optimizers)
+        or (key in PRESETS and len({settings.get(key) for settings in configurations} - {None, PRESETS[key]}) > 1)
     ]
     contenders = []
     for settings in configurations:

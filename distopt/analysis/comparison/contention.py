@@ -26,12 +26,6 @@ def describe_sharing(runs: Sequence[Run]) -> str | None:
     return f"{prefix}{worst.workers} workers shared {worst.processors:g} {worst.kind}{plural}"
 
 
-def warn_of_sharing(runs: Sequence[Run]) -> str | None:
-    """Return `describe_sharing` with its consequence and remedy."""
-    sharing = describe_sharing(runs)
-    return sharing and f"{sharing}, so times do not show scaling; launcher=sim simulates a machine for each worker"
-
-
 def _find_sharing(run: Run) -> Sharing | None:
     actors = run.info.get("actors") or []
     workers = run.info.get("workers", 0)

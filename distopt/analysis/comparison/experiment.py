@@ -106,7 +106,7 @@ def _find_shared(runs: Sequence[Run]) -> dict[str, str]:
         values = {own.get(key) for own, idle in every if not key.startswith(idle)}
         if len(values) == 1 and (value := values.pop()) is not None:
             shared[key] = value
-    if runs and all(run.info["workers"] == 1 for run in runs):
+    if runs and all(run.clients == 1 for run in runs):
         shared["workers"] = "1"
     return shared
 
@@ -119,7 +119,7 @@ def _name_files(shared: Settings, runs: Sequence[Run]) -> dict[str, str]:
 
 def is_alone(run: Run) -> bool:
     """Return whether one worker has trained, although the configuration names several."""
-    return bool(run.info["workers"] == 1 < run.config["workers"])
+    return bool(run.clients == 1 < run.config["workers"])
 
 
 def _list_idle(run: Run) -> tuple[str, ...]:

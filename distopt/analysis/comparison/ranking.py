@@ -4,7 +4,6 @@ from collections.abc import Iterable, Sequence
 
 from distopt.analysis.comparison.audit import (
     audit_budget,
-    audit_clock,
     audit_group,
     audit_releases,
     audit_updates,
@@ -17,7 +16,6 @@ from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
 from distopt.analysis.standings import Ranking, Standings
 from distopt.runs.results import Run
-from distopt.schema.costs import TIME
 
 
 def rank_groups(groups: Sequence[Group], goals: Sequence[Goal]) -> Ranking:
@@ -32,8 +30,6 @@ def rank_groups(groups: Sequence[Group], goals: Sequence[Goal]) -> Ranking:
         shared_findings.append(Finding("targets", None, "each row has its own target; to rank them, set target=VALUE"))
     for group, goal in zip(groups, goals, strict=True):
         workloads += rank_tuning(group, goal) if group.tuning else ()
-    timed = [standings for standings in workloads if standings.measure.is_timed]
-    shared_findings += audit_clock(_list_runs(each for each in timed if each.measure.axis == TIME))
     if len(methods) > 1:
         swept = [standings for standings in workloads if standings.places[0].entry.runs in methods]
         shared_findings += audit_budget(_list_runs(swept), [run for group in sweeps for run in group.runs])

@@ -158,13 +158,8 @@ def seed_means(seeds: Sequence[int], values: Mapping[int, float]) -> dict[int, f
 
 def measure(configuration: Configuration, metric: Metric, split: str) -> Measured:
     """Return a configuration with the curves of its runs."""
-    curves, updates = zip(
-        *[
-            [convergence.curve(run.columns, metric.name, split, axis) for axis in ("time", "updates")]
-            for run in configuration.runs
-        ],
-        strict=True,
-    )
+    curves = tuple(run.trace_metric(metric.name, split) for run in configuration.runs)
+    updates = tuple(run.trace_metric(metric.name, split, "updates") for run in configuration.runs)
     return Measured(configuration, metric, split, curves, updates, {})
 
 

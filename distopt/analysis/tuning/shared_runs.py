@@ -16,7 +16,7 @@ NO_EFFECT_ALONE = ("workers", "cluster.name", "cluster.network.", "cluster.serve
 def move_shared_run(run: Run, record: Record) -> Run:
     """Return a run that was made for another workload with this one's settings, as far as they do not affect it."""
     is_own = Path(run.config["output"]).name == record.folder.name
-    if is_own or run.info["workers"] > 1 or "cluster.name" not in record.workload:
+    if is_own or run.clients > 1 or "cluster.name" not in record.workload:
         return run
     settings = {**flat({"cluster": packaged("cluster/homogeneous")}), **record.workload}  # which omits null values
     values = {key: settings[key] for key in flat(run.config) if key.startswith(NO_EFFECT_ALONE) and key in settings}

@@ -335,7 +335,8 @@ class Driver:
         if stop.cause is Cause.FAILURE:
             self._evaluation.limit_s = FACTOR * self._faults.timeout_s
         leaders = [team.actors[0] for team in self._teams]
-        for news in self._evaluation.finish(leaders, use_gpus=self._actors.pool.layout.gpus > 0):
+        use_gpus = self._actors.pool.layout.gpus > 0
+        for news in self._evaluation.finish(leaders, use_gpus, has_finished=stop.status in FINISHED):
             yield news
             if checkpoint := self._amend_final_checkpoint():
                 yield News(checkpoint=checkpoint)

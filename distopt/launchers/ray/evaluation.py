@@ -15,6 +15,7 @@ from distopt.launchers.ray.transport.link import Lost
 from distopt.launchers.saved_state import LoopState
 from distopt.records import Interrupted, News, Row
 from distopt.runs.stops import Cause, Stop
+from distopt.training.evaluation.evaluation_budget import has_partial_validation
 from distopt.training.evaluation.stopping import StopPolicy
 
 SLICE_S = 0.5  # for which the driver waits for evaluations before it looks after the workers again
@@ -103,16 +104,28 @@ class Evaluation:
             self._mode.ping_servers()
         return new_rows
 
-    def finish(self, workers: Sequence[EvaluatorApi], use_gpus: bool) -> Generator[News, None, None]:
+    def finish(
+        self, workers: Sequence[EvaluatorApi], use_gpus: bool, has_finished: bool
+    ) -> Generator[News, None, None]:
         """Take the last snapshot, and evaluate all that are left, on several actors at once. Rows come in order.
+
+        If training `has_finished` with a curve on a part of the validation set, the last is repeated on all of it.
 
         Raises:
             Lost: no actor can evaluate, not even a new one; or a server is gone.
         """
         snapshots = len(self._mode.close())
         actors = Evaluators(self._mode, self.evaluator, workers, self._renew_evaluator, use_gpus)
+        yield from self._evaluate_remaining(actors, snapshots)
+        if has_finished and has_partial_validation(self._mode.experiment):
+            self.evaluated_snapshots -= 1
+            yield from self._evaluate_remaining(actors, snapshots, is_last=True)
+
+    def _evaluate_remaining(
+        self, actors: Evaluators, snapshots: int, is_last: bool = False
+    ) -> Generator[News, None, None]:
         while self.evaluated_snapshots < snapshots:
-            self._deal_jobs(actors.choose(snapshots - self.evaluated_snapshots), snapshots)
+            self._deal_jobs(actors.choose(snapshots - self.evaluated_snapshots), snapshots, is_last)
             job = self._jobs[self.evaluated_snapshots]
             try:
                 rows = self._complete_job()
@@ -123,15 +136,15 @@ class Evaluation:
                 continue
             actors.note_evaluation(job.actor, time.monotonic() - job.began)
             self.policy.check_evaluation(rows)  # training is over, but a resumed run needs `held_since`
-            yield News(evals=rows)
+            yield News(evals=rows, replaces_evals=is_last)
 
-    def _deal_jobs(self, actors: Sequence[EvaluatorApi], snapshots: int) -> None:
+    def _deal_jobs(self, actors: Sequence[EvaluatorApi], snapshots: int, is_last: bool = False) -> None:
         """Give each idle actor the next snapshot that nobody has."""
         busy = [job.actor for job in self._jobs.values()]
         idle = [actor for actor in actors if actor not in busy]
         undealt = range(self.evaluated_snapshots + len(self._jobs), snapshots)
         for actor, index in zip(idle, undealt, strict=False):
-            rows = self._mode.request_evaluation(actor, index, self.evaluated_snapshots)
+            rows = self._mode.request_evaluation(actor, index, self.evaluated_snapshots, is_last)
             self._jobs[index] = EvaluationJob(actor, rows, time.monotonic())
 
     def _drop_jobs(self) -> None:

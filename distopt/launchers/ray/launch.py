@@ -29,6 +29,7 @@ from distopt.plugins import parts
 from distopt.records import FINISHED, Checkpoint, Interrupted, Launch, News, Outcome, Watch
 from distopt.runs.provenance import cores
 from distopt.runs.stops import SIGNALLED_EARLY, Cause, Stop
+from distopt.schema.simulated import list_simulated_settings
 from distopt.system import gpus
 from distopt.training.checks import capacity, support
 from distopt.training.plan.experiment import Experiment
@@ -65,9 +66,8 @@ class Cluster(NamedTuple):
 def check(experiment: Experiment) -> list[str]:
     """Return warnings about a run; raises ConfigError if the machine lacks what it needs, or nobody answers."""
     _require_sendable(experiment)
+    _require_real_settings(experiment)
     words = devices.warnings(experiment)
-    if (name := experiment.spec.execution.cluster["name"]) != "homogeneous":
-        words.append(f"cluster={name}: is for launcher=sim; real workers ignore it, so add launcher=sim")
     if (address := experiment.spec.execution.actors.address) is not None:
         nodes.call(address)
         if "://" not in address:  # else the driver is on no node of the cluster
@@ -87,6 +87,14 @@ def check(experiment: Experiment) -> list[str]:
         capacity.require(experiment, memory(experiment).node, min(experiment.workers, cores()))
         words += check_actors(experiment, cores()) if not gpu_count else []
     return _warn_of_contention(experiment, gpu_count) + words
+
+
+def _require_real_settings(experiment: Experiment) -> None:
+    """Raise ConfigError if a new run has settings that only the simulator honours."""
+    if not experiment.spec.is_stored and (ignored := list_simulated_settings(experiment.config["cluster"])):
+        raise ConfigError(
+            f"launcher=ray {ignored}: real workers cannot follow a cluster model; set launcher=sim, or leave that out"
+        )
 
 
 def _require_room_for_server(experiment: Experiment) -> None:
@@ -129,8 +137,7 @@ def _warn_of_contention(experiment: Experiment, gpu_count: int = 0) -> list[str]
     if experiment.workers > (gpu_count or cores()):
         shared = f"{gpu_count} GPU{'s' * (gpu_count > 1)}" if gpu_count else f"{cores()} cores"
         words.append(
-            f"{experiment.workers} workers share {shared}: wall-clock times measure contention as well as "
-            "algorithms; launcher=sim measures algorithms alone"
+            f"{experiment.workers} workers share {shared}: wall-clock times measure contention as well as algorithms"
         )
     if count > cores():
         words.append(f"launcher.servers={count}: they share {cores()} cores, and are no faster than {cores()} servers")

@@ -225,7 +225,7 @@ class EvaluatorApi(ActorApi):
     """The calls of every actor that has the model and the data."""
 
     @remote_call
-    def evaluate(self, servers: Sequence[Actor], index: int, evaluated: int) -> list[Row]:
+    def evaluate(self, servers: Sequence[Actor], index: int, evaluated: int, is_last: bool) -> list[Row]:
         """Return the rows of a snapshot that is whole at one server, or in shards at several; see `fetch_snapshot`."""
 
     @remote_call

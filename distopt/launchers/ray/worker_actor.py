@@ -82,11 +82,11 @@ class EvaluatorService(Service):
         return LoadedModel(experiment, replica, device_warnings)
 
     @serves(EvaluatorApi.evaluate)
-    async def evaluate(self, servers: Sequence[Actor], index: int, evaluated: int) -> list[Row]:
+    async def evaluate(self, servers: Sequence[Actor], index: int, evaluated: int, is_last: bool) -> list[Row]:
         """Fetch a snapshot, and return the rows of its evaluation."""
         self._snapshot_servers = self._snapshot_servers or [ServerApi(Link(server)) for server in servers]
         downloads = [server.fetch_snapshot.call_async(index, evaluated) for server in self._snapshot_servers]
-        return await asyncio.to_thread(self._evaluate_snapshot, await asyncio.gather(*downloads))
+        return await asyncio.to_thread(self._evaluate_snapshot, await asyncio.gather(*downloads), is_last)
 
     @serves(EvaluatorApi.estimate_download_s)
     async def estimate_download_s(self, server: Actor, size: int) -> float:
@@ -95,12 +95,12 @@ class EvaluatorService(Service):
         await transfer.call_async(None, 0)  # connects
         return await asyncio.to_thread(estimate_transfer_s, partial(transfer, None), size)
 
-    def _evaluate_snapshot(self, shards: Sequence[Snapshot]) -> list[Row]:
+    def _evaluate_snapshot(self, shards: Sequence[Snapshot], is_last: bool) -> list[Row]:
         experiment = self._loading.result().experiment
         head, center = shards[0]
         if len(shards) > 1:
             center = join([shard.center for shard in shards], shapes(experiment).params)
-        return self._team.evaluate(head, center)
+        return self._team.evaluate({**head, "is_last": is_last}, center)
 
     def _measure_center(self, head: Row, center: Params) -> list[Row]:
         model = self._loading.result()

@@ -34,7 +34,7 @@ take the mean of embeddings; here all weigh the same, and all arrays are folded 
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 import jax
 import jax.numpy as jnp
@@ -47,6 +47,8 @@ from distopt.trees import norms
 
 BLOCK = 4096  # numbers of each message whose products are taken at a time
 OPPOSED = 1e-5  # length of a mean direction that is hardly more than rounding
+AUTO = "auto"
+Faulty = int | Literal["auto"] | None
 
 
 def _nothing(like: Params) -> State:
@@ -78,13 +80,14 @@ def median() -> Fold:
     return Fold(of, elementwise=True)
 
 
-def trimmed_mean(*, faulty: int | None) -> Fold:
+def trimmed_mean(*, faulty: Faulty, attackers: int = 0) -> Fold:
     """Build the trimmed mean.
 
     Args:
-        faulty: f; None: a quarter of the messages, at least one.
+        faulty: f; None: a quarter of the messages, at least one; `auto`: that, or the attackers if they are more.
+        attackers: how many the run has.
     """
-    count = _count(faulty, minority)
+    count = _count(faulty, attackers, minority)
 
     def of(messages: Message, state: State) -> tuple[Message, State]:
         return jax.tree.map(lambda leaf: trim_and_average(leaf, count(len(leaf))), messages), state
@@ -92,20 +95,21 @@ def trimmed_mean(*, faulty: int | None) -> Fold:
     return Fold(of, least=_twice(faulty) + 1, elementwise=True)
 
 
-def krum(*, faulty: int | None) -> Fold:
+def krum(*, faulty: Faulty, attackers: int = 0) -> Fold:
     """Build Krum; settings as in `trimmed_mean`."""
-    return multi_krum(faulty=faulty, chosen=1)
+    return multi_krum(faulty=faulty, chosen=1, attackers=attackers)
 
 
-def multi_krum(*, faulty: int | None, chosen: int | None) -> Fold:
+def multi_krum(*, faulty: Faulty, chosen: int | None, attackers: int = 0) -> Fold:
     """Build Multi-Krum.
 
     Args:
-        faulty: f; None: a quarter of the messages, at least one.
+        faulty: f, as in `trimmed_mean`.
         chosen: m, at most q; None: q − f − 2, as many as are surely no farther out than honest ones.
+        attackers: how many the run has.
     """
     require_whole("fold.chosen", chosen, optional=True)
-    count = _count(faulty, lambda q: max(0, (q - 3) // 2))
+    count = _count(faulty, attackers, lambda q: max(0, (q - 3) // 2))
 
     def of(messages: Message, state: State) -> tuple[Message, State]:
         q = len(jax.tree.leaves(messages)[0])
@@ -195,8 +199,8 @@ FOLDS: Mapping[str, Callable[..., Fold]] = {
 }
 
 
-def build(settings: Mapping[str, Any]) -> Fold:
-    """Build the fold that the configuration group `fold` describes.
+def build(settings: Mapping[str, Any], attackers: int = 0) -> Fold:
+    """Build the fold that the configuration group `fold` describes, for a run with so many attackers.
 
     Raises:
         ValueError: no such fold, or settings that are unknown to it, missing or refused.
@@ -205,8 +209,11 @@ def build(settings: Mapping[str, Any]) -> Fold:
         own: Fold = build_part("fold", settings, Fold)
         return own
     make = require_choice("fold.name", settings["name"], FOLDS)
+    arguments = {key: value for key, value in settings.items() if key != "name"}
+    if arguments.get("faulty") == AUTO:
+        arguments["attackers"] = attackers
     try:
-        return make(**{key: value for key, value in settings.items() if key != "name"})
+        return make(**arguments)
     except TypeError as error:
         raise ValueError(str(error)) from None
 
@@ -225,15 +232,17 @@ def scores(messages: Message, near: int) -> jax.Array:
     return jnp.sum(jnp.sort(others, axis=1)[:, :near], axis=1)
 
 
-def _count(faulty: int | None, most: Callable[[int], int]) -> Callable[[int], int]:
+def _count(faulty: Faulty, attackers: int, most: Callable[[int], int]) -> Callable[[int], int]:
     """Return f as a function of q: updates are smaller once workers are lost or commits refused."""
+    if faulty == AUTO:
+        return lambda q: min(max(1, q // 4, attackers), most(q))
     require_whole("fold.faulty", faulty, optional=True, least=0)
-    return lambda q: min(max(1, q // 4) if faulty is None else faulty, most(q))
+    return lambda q: min(faulty if isinstance(faulty, int) else max(1, q // 4), most(q))
 
 
-def _twice(faulty: int | None) -> int:
+def _twice(faulty: Faulty) -> int:
     """Return 2f, of the smallest f that is asked for."""
-    return 2 * (1 if faulty is None else faulty)
+    return 2 * (faulty if isinstance(faulty, int) else 1)
 
 
 def _weighted(weight: jax.Array, leaf: jax.Array) -> jax.Array:

@@ -3,13 +3,14 @@
 import math
 from collections.abc import Iterator, Sequence
 
-from distopt.analysis.comparison.audit import read_step_seconds
+from distopt.analysis.comparison.contention import describe_sharing
 from distopt.analysis.comparison.experiment import (
     GLOBAL_MODEL,
     describe_evaluated,
     describe_experiment,
     describe_settings,
 )
+from distopt.analysis.comparison.grouping import describe_unequal, settings
 from distopt.analysis.standings import Ranking
 from distopt.errors import listed
 from distopt.report.answer.table import ABSENT, FAILED
@@ -37,10 +38,12 @@ def describe_quantity(ranking: Ranking) -> str:
 
 def summarize_method(ranking: Ranking, names: Names, notes: Sequence[str] = ()) -> str:
     """Return the line below a screen's title: the shared conditions, the statistics, and the choice of settings."""
-    parts = [_describe_conditions(ranking, names), _describe_statistics(ranking)]
+    parts = [_describe_conditions(ranking, names), _describe_shared_processors(ranking), _describe_statistics(ranking)]
     if (evaluated := _describe_evaluated(ranking)) not in ("", GLOBAL_MODEL):
         parts.insert(0, f"evaluated: {evaluated}")
     selections = [place.entry.selection for place in ranking.places]
+    if not any(selection.searches for selection in selections):
+        parts[1:1] = describe_unequal(_list_runs(ranking), names.name_in_sentence)[:2]
     if trials := _count_trials(ranking, names):
         parts.append(f"after {trials}")
     elif any(selection.tried > 1 for selection in selections):
@@ -77,10 +80,10 @@ def write_caption(ranking: Ranking, names: Names, best_mark: str = "Bold") -> st
         sentences.append("∞ or >: the target was not held")
     if not all(place.is_ranked for place in ranking.places):
         sentences.append(f"{ABSENT}: sends nothing, and is not ranked")
-    if any(standings.measure.axis == TIME for standings in timed) and (
-        seconds := read_step_seconds(_find_shared_conditions(ranking))
-    ):
+    if any(standings.measure.axis == TIME for standings in timed) and (seconds := _find_step_seconds(ranking)):
         sentences.append(f"A local step nominally takes {seconds} s")
+    if sharing := _describe_shared_processors(ranking):
+        sentences.append(sharing)
     sentences += _describe_selection(ranking, names)
     if any(standings.is_contested and standings.leaders for standings in ranking.workloads):
         sentences.append(f"{best_mark}: the best{' of its workload' if ranking.workloads[1:] else ''}")
@@ -97,13 +100,35 @@ def _describe_evaluated(ranking: Ranking) -> str:
     return " or ".join(dict.fromkeys(describe_evaluated(runs, name) for name, runs in runs_by_metric.items() if runs))
 
 
+def _list_runs(ranking: Ranking) -> list[Run]:
+    return [run for place in ranking.places for run in place.entry.runs]
+
+
+def _describe_shared_processors(ranking: Ranking) -> str:
+    """Return how many real workers shared how many cores or GPUs, if their times are ranked."""
+    ranks_times = any(each.measure.is_timed and each.measure.axis == TIME for each in ranking.workloads)
+    return (ranks_times and describe_sharing(_list_runs(ranking))) or ""
+
+
+def _find_step_seconds(ranking: Ranking) -> str | None:
+    """Return the time of a simulated step in the whole table, unless it is that of an accelerator or a trace."""
+    conditions = _find_shared_conditions(ranking)
+    if "cluster.step.accelerator" in conditions or conditions.get("cluster.step.law") == "trace":
+        return None
+    if "cluster.step.seconds" in conditions:
+        return conditions["cluster.step.seconds"]
+    runs = _list_runs(ranking)
+    derived = {run.info.get("step_s") for run in runs if "cluster.step.seconds" not in settings(run)}
+    return f"{seconds:g}" if len(derived) == 1 and (seconds := derived.pop()) else None
+
+
 def _find_shared_conditions(ranking: Ranking) -> dict[str, str]:
     return dict(set.intersection(*(set(standings.conditions.items()) for standings in ranking.workloads)))
 
 
 def _describe_conditions(ranking: Ranking, names: Names) -> str:
     """Return the experiment of the runs in the table; without these, as far as the workloads tell it."""
-    runs = [run for place in ranking.places for run in place.entry.runs]
+    runs = _list_runs(ranking)
     searched = {key for place in ranking.places for key in place.entry.selection.keys}
     conditions = dict(sorted(_find_shared_conditions(ranking).items()))
     request = conditions if any(place.entry.selection.searches for place in ranking.places) else None

@@ -1,6 +1,5 @@
 """The comparison of runs as a table, for Python."""
 
-import warnings
 from collections.abc import Sequence
 
 import pandas as pd
@@ -13,7 +12,6 @@ from distopt.analysis.comparison.compare import (
     efficiencies,
     stored_split,
 )
-from distopt.analysis.comparison.presets import warn_of_group
 from distopt.analysis.comparison.sources import Source, gather
 from distopt.analysis.comparison.target import default_target
 from distopt.schema.costs import Axis
@@ -74,6 +72,4 @@ def compare(
     check_arguments(reference, target, metric, split, cost)
     found = gather(runs, trials=trials).whole()
     comparison = compare_runs(found, reference=reference, target=target, metric=metric, split=split, cost=cost)
-    for warning in dict.fromkeys(filter(None, map(warn_of_group, comparison.groups))):
-        warnings.warn(warning, stacklevel=2)
     return comparison.rows

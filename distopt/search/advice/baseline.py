@@ -119,7 +119,8 @@ def _count_budget(plan: Plan, ladders: Mapping[str, Sequence[Rung]]) -> int:
 
 def build_contender(method: Contender, lead: Rung | None, steps: int) -> Contender:
     """Return one worker with a method's problem and inner optimizer, and the default one unless the user chose."""
-    overrides = method.overrides.merge(lead.setting.without("local") if lead else {})
+    given = method.overrides.without("local") if method.variants else method.overrides  # the user has chosen none
+    overrides = given.merge(lead.setting.without("local") if lead else {})
     chosen = overrides.select("local") or any(key.startswith("local.") for key in method.given)
     overrides = _remove_distribution(overrides.without(RATE), method.folder)
     if lead and chosen:

@@ -8,8 +8,8 @@ from distopt.config import validate
 from distopt.schema.overrides import Overrides
 from distopt.search.advice.candidates import Candidate
 from distopt.search.advice.measure import Measured, count_updates, final_seeds
+from distopt.search.advice.simulated_only import explain_simulated_only
 from distopt.search.tuning.contenders import Contender
-from distopt.training.checks.real_cluster import explain_simulated_only
 
 
 def find_real_setting(found: Measured, method: Contender, setting: Overrides | None, seconds: float) -> dict[str, Any]:

@@ -14,10 +14,10 @@ from distopt.search.advice import extras
 from distopt.search.advice.ladder import given_windows
 from distopt.search.advice.options import Option, Options, OptionSearch, read_fragments
 from distopt.search.advice.question import Question
+from distopt.search.advice.simulated_only import explain_simulated_only
 from distopt.search.advice.timing import Build, describe_servers
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.starts import WINDOW
-from distopt.training.checks.real_cluster import explain_simulated_only
 from distopt.training.plan.experiment import Experiment
 from distopt.trees import tree_bytes
 

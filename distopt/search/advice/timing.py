@@ -14,9 +14,9 @@ from distopt.launchers.workload import cluster, workload
 from distopt.rules import modes
 from distopt.rules.modes import COLOCATED
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
+from distopt.search.advice.simulated_only import REQUANTIZE, explain_simulated_only
 from distopt.search.tuning.contenders import Contender
 from distopt.training.checks.properties import require_mode
-from distopt.training.checks.real_cluster import REQUANTIZE, explain_simulated_only
 from distopt.training.plan.experiment import Experiment
 
 COLLECTIVE = "cluster.network.collective"

@@ -44,7 +44,7 @@ def conditions(config: Mapping[str, Any]) -> Conditions:
     workers, size = config["workers"], BYTES * int(parameters)
     cluster = Cluster.from_settings(modes.cluster_settings(config))
     cluster = cluster._replace(start_s=0.0, failure_s=float("inf"), absences=None)
-    if config["cluster"]["step"]["accelerator"]:
+    if not cluster.trace:
         cluster = cluster._replace(step=cluster.step._replace(seconds=step_seconds(outline(config))))
     step = Law(cluster.step.seconds)
     equal = cluster._replace(step=step, trace=None, spread=0.0, straggler_chance=0.0, straggler_workers=())

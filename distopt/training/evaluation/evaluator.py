@@ -1,7 +1,7 @@
 """Evaluation of the center, or of what the optimizer names instead, always outside the training clock."""
 
 from collections.abc import Callable, Iterable, Mapping
-from functools import partial
+from functools import cached_property, partial
 from typing import Any
 
 import jax
@@ -12,7 +12,12 @@ import optax
 from distopt.records import AVERAGE, BEST_MEMBER, CENTER_NORM, CONSENSUS, LOSS, PENALTY
 from distopt.rules import Evaluated, Params
 from distopt.tasks import Batch, ModelState, Sums, Task
-from distopt.training.evaluation.evaluation_budget import are_replicas_due, choose_replica_stride
+from distopt.training.evaluation.evaluation_budget import (
+    are_replicas_due,
+    choose_replica_stride,
+    has_partial_validation,
+    with_whole_validation,
+)
 from distopt.training.evaluation.optimum import known
 from distopt.training.evaluation.replicas import Replicas, list_last_rounds, mean_replica, measure_consensus
 from distopt.training.evaluation.splits import (
@@ -25,6 +30,7 @@ from distopt.training.evaluation.splits import (
     select_evaluated,
     splits,
 )
+from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.evaluation.whole_split import SecondPass, list_user_metrics, plan_second_pass
 from distopt.training.pipeline import statistics
 from distopt.training.plan import per_client
@@ -57,7 +63,10 @@ class Evaluator:
     """
 
     def __init__(self, experiment: Experiment, model_state: ModelState) -> None:
+        self._experiment = experiment
         self._model_state = model_state
+        self._is_partial = has_partial_validation(experiment)
+        self._unbounded_rows: list[dict[str, Any]] = []  # of the latest evaluation on the whole validation set
         self._task = task = experiment.problem.model
         result = experiment.method.optimizer.result
         self._ensemble = result is not None and result.members
@@ -107,7 +116,26 @@ class Evaluator:
         self._replicas = Replicas(experiment, model_state, self._batches) if each else None
         self._are_replicas_due = partial(are_replicas_due, experiment, choose_replica_stride(experiment))
 
-    def __call__(self, found: Params, *, update: int, time_s: float, samples: int) -> list[dict[str, Any]]:
+    def __call__(
+        self, found: Params, *, update: int, time_s: float, samples: int, is_last: bool = False
+    ) -> list[dict[str, Any]]:
+        """Return the rows of `_measure`: on the whole validation set if they are the last, or may end the run."""
+        if not self._is_partial:
+            return self._measure(found, update, time_s, samples, is_last=False)
+        if not is_last:
+            rows = self._measure(found, update, time_s, samples, is_last=False)
+            policy = StopPolicy(self._experiment.spec.limits.stop, self._experiment.evaluation.goals)
+            if not policy.check_evaluation(rows):
+                return rows
+        if not self._unbounded_rows or self._unbounded_rows[0]["update"] != update:
+            self._unbounded_rows = self._unbounded._measure(found, update, time_s, samples, is_last=True)
+        return self._unbounded_rows
+
+    @cached_property
+    def _unbounded(self) -> "Evaluator":
+        return Evaluator(with_whole_validation(self._experiment), self._model_state)
+
+    def _measure(self, found: Params, update: int, time_s: float, samples: int, is_last: bool) -> list[dict[str, Any]]:
         """Return one row per split, with the norm of the parameters; of an ensemble, the root mean square over members.
 
         Data without a validation part, and analytic functions, have one split, `train`; the latter also have their
@@ -157,7 +185,7 @@ class Evaluator:
                     **penalties,
                 }
             )
-        if self._replicas and self._are_replicas_due(rows):
+        if self._replicas and (is_last or self._are_replicas_due(rows)):
             states = self._replicas.states(replicas)
             for row, split in zip(rows, self._splits, strict=True):
                 row |= self._replicas.columns(self._measured(replicas, states, split, self._replicas.sums))
@@ -166,6 +194,8 @@ class Evaluator:
     def of_clients(self, params: Params, state: ModelState) -> dict[str, np.ndarray]:
         """Return `samples` and the metrics of each client, on its validation samples if the data hold any out."""
         assert self._clients is not None, "else nobody asks"
+        if self._is_partial:
+            return self._unbounded.of_clients(params, state)
         *_, (split, data) = self._splits.items()
         return self._clients.table(split, params, state, data)
 

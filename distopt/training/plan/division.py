@@ -118,6 +118,20 @@ def steps_of(length: Length | None, batch_size: int, tokens: int | None, sizes: 
     return np.full(workers, UNLIMITED, np.int64)
 
 
+def count_covering_window(samples: int, portions: int, batch_size: int) -> int:
+    """Return the fewest batches of a portion with which all portions together take every sample."""
+    return max(1, -(-samples // (portions * batch_size)))
+
+
+def cover_data(spec: RunSpec, optimizer: DistributedOptimizer, samples: int) -> RunSpec:
+    """Return the decisions with the window that `optimizer.window=null` stands for, where a window is a portion."""
+    passes = optimizer.worker.steps.passes
+    if passes is None or spec.config["optimizer"]["window"] is not None:
+        return spec
+    window = count_covering_window(samples, passes.portions, spec.inputs.batch_size)
+    return spec._replace(limits=spec.limits._replace(window=window))
+
+
 def whole_portions(budget: np.ndarray, optimizer: DistributedOptimizer, window: int) -> np.ndarray:
     """Return the local steps of each worker, rounded up to whole windows where a window is a portion of the data."""
     return -(-budget // window) * window if optimizer.worker.steps.passes else budget

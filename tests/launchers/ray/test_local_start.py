@@ -31,7 +31,7 @@ def test_only_a_start_that_times_out_is_tried_again(monkeypatch, capsys, errors,
     monkeypatch.setattr(session, "init", init)
     with nullcontext() if starts else pytest.raises(DistoptError, match="Ray does not start"), local_cluster.started(1):
         assert starts
-    assert capsys.readouterr().err.count("warning: Ray starts slowly") == retries
+    assert capsys.readouterr().err.count("Ray starts slowly") == retries
     assert [daemon.process.poll() for daemon in daemons] == [-9] * len(errors)
 
 

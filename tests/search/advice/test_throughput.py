@@ -104,18 +104,18 @@ def test_utilisation_is_within_a_median_of_a_tenth_of_published_gpu_runs(tmp_pat
 
 
 @pytest.mark.parametrize(
-    ("words", "warned"),
+    ("words", "step_s"),
     [
-        ("predict", False),
-        ("predict --parameters 1e9", True),
-        ("predict --parameters 1e9 cluster.step.seconds=0.01", False),
-        ("predict --parameters 1e9 cluster=thesis", False),
-        ("advise optimizer=agn model=gpt dataset=pydoc model.width=512", True),
+        ("", 0.01),
+        ("--parameters 1e9", 6 * 1e9 * 32 / 1e11),
+        ("--parameters 1e9 cluster.step.seconds=0.01", 0.01),
+        ("--parameters 1e9 cluster=thesis", 0.359),
     ],
 )
-def test_a_presets_step_time_is_doubted_for_a_large_model(command, words, warned):
-    code, _, err = command(*words.split(), "steps=20")
-    assert (code, "cluster.step.seconds=0.01 is the preset's" in err) == (0, warned)
+def test_the_default_step_of_a_large_model_takes_the_time_of_its_operations(command, words, step_s):
+    steady = "steps=20 optimizer.window=1 cluster.step.cv=0 cluster.step.spread=0"
+    code, out, _ = command("predict", *steady.split(), *words.split(), "--format", "json")
+    assert (code, json.loads(out)["compute_s"]) == (0, pytest.approx(step_s))
 
 
 @pytest.mark.parametrize(

@@ -177,7 +177,7 @@ def test_with_many_workers_the_rate_of_each_inner_optimizer_is_bracketed():
 
 def test_with_many_workers_fedbuff_also_starts_as_agn():
     agn = {"optimizer.buffer": "1", "optimizer.exponent": "0", "optimizer.learning_rate": "0.015625"}
-    settings = search("optimizer=fedbuff workers=64", far, trials=7)
+    settings = search("optimizer=fedbuff local=adam workers=64", far, trials=6)
     assert rates(each for each in settings if agn.items() <= each.items()) == [0.001, 0.004, 0.016, 0.064, 0.256]
 
 

@@ -120,9 +120,11 @@ class Mode:
         """The servers that keep the snapshots."""
         return self.servers if self.spreads_snapshots else self.servers[:1]
 
-    def request_evaluation(self, actor: EvaluatorApi, index: int, evaluated: int) -> Pending[list[Row]]:
+    def request_evaluation(
+        self, actor: EvaluatorApi, index: int, evaluated: int, is_last: bool = False
+    ) -> Pending[list[Row]]:
         """Let an actor fetch a snapshot and evaluate it. The servers forget the first `evaluated` ones."""
-        return actor.evaluate.submit([server.link.actor for server in self.snapshot_servers], index, evaluated)
+        return actor.evaluate.submit([server.link.actor for server in self.snapshot_servers], index, evaluated, is_last)
 
     def fetch_center(self, index: int) -> Params:
         """Return what `model.npz` holds of a snapshot."""

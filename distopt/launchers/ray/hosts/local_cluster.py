@@ -100,7 +100,7 @@ def _start_patiently(ray: Any, options: dict[str, Any]) -> None:
             words = (str(error).strip() or type(error).__name__).splitlines()[0]
             if attempt == STARTS or not re.search("timed? ?out", f"{type(error).__name__} {words}", re.IGNORECASE):
                 raise DistoptError(f"launcher: Ray does not start ({words}); launcher=sim needs no Ray") from None
-        say(f"warning: Ray starts slowly, as on a busy machine; attempt {attempt + 1} of {STARTS}", file=sys.stderr)
+        say(f"Ray starts slowly, as on a busy machine; attempt {attempt + 1} of {STARTS}", file=sys.stderr)
 
 
 def _start(ray: Any, options: dict[str, Any], daemons: "_Daemons") -> None:

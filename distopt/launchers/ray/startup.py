@@ -136,6 +136,7 @@ def place_actors(
     asks_for_checkpoints = experiment.spec.limits.checkpoints.is_asked
     experiment = plan_recovery(experiment, mode_class.restarts or bool(other_server_nodes & other_worker_nodes))
     pool.change_experiment(experiment)
+    specs = [spec._replace(setup=spec.setup._replace(spec=experiment.spec)) for spec in specs]
     require_same_versions(ray, other_worker_nodes | other_server_nodes, waiter.resolve)
     if packages := list_packages(experiment):
         require_same_versions(ray, other_worker_nodes, waiter.resolve, more=packages)

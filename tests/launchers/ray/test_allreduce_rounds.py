@@ -47,9 +47,9 @@ def train(entered, monkeypatch, tmp_path):
 
 def test_a_collective_does_not_wait_for_the_coordinator(train, entered):
     class Late(Coordinator):
-        async def announce_commit(self, commit, completed):
+        async def announce_commit(self, commit, completed, *rest):
             await asyncio.wait_for(wait_until(lambda: entered[commit.worker] == commit.sequence), LIMIT_S)
-            return await super().announce_commit(commit, completed)
+            return await super().announce_commit(commit, completed, *rest)
 
     assert train(Late).status == "done"
     assert entered == {0: ROUNDS, 1: ROUNDS}

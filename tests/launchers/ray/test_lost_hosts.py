@@ -160,7 +160,7 @@ def test_the_placement_decides_between_checkpoints_and_uploaded_states(tmp_path,
     traffic = spread_actors(monkeypatch, *hosts)
     monkeypatch.setattr(recovery, "CHECKPOINT_S", 0.01)
     run = distopt.run(f"{REGIONS} optimizer.regions=1 local=adam launcher.chaos={{latency:0.1}}", output=tmp_path)
-    assert bool([*run.folder.glob("checkpoints/*.json")]) == bool(traffic.calls["read_state"]) == restarts
+    assert bool(run.info["checkpoint_s"]) == bool(traffic.calls["read_state"]) == restarts
     assert any("of state with every commit" in warning for warning in run.info["warnings"]) != restarts
 
 

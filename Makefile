@@ -22,7 +22,7 @@ NVCC := nvidia-cuda-nvcc-cu12==12.9.86
 SAME_PYTHON = $(if $(filter file,$(origin PYTHON)),true,test "$$($(PYTHON) -V)" = "$$($(BIN)/python -V)")
 SHARD = $(shell cat .ci/shard)
 BATCHES = $(addprefix $(shell date +%Y%m%d),0 1 2 3)
-MAIN_JOB := optimizer=adag workers=16 epochs=400 budget=shared
+MAIN_JOB := optimizer=adag workers=16
 
 .PHONY: run test test-changed test-ci test-gpu-compile test-thorough test-all test-durations test-lowest run-newest pins check-pins fuzz chaos plots lint docs images bench thesis reproduce benchmark clean FORCE
 .DEFAULT_GOAL := $(READY)

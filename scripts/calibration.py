@@ -23,7 +23,7 @@ from distopt.runs.results import Run
 
 PAGE = Path(__file__).parents[1] / "results" / "simulation.md"
 BEGIN, END = "<!-- calibration -->\n", "<!-- end -->"
-SETUP = ["dataset=mnist", "model.hidden=[256]", "batch_size=64", "epochs=3", "evaluate.points=2"]
+SETUP = ["dataset=mnist", "model.hidden=[256]", "batch_size=64", "epochs=3", "evaluate.points=2", "budget=per_worker"]
 CONFIGURATIONS = {
     "Downpour, 4 workers in 4 processes": ["optimizer=downpour", "workers=4", "launcher.workers_per_actor=1"],
     "AGN, 8 workers in 4 processes": ["optimizer=agn", "workers=8", "launcher.workers_per_actor=2"],

@@ -28,6 +28,7 @@ import pandas as pd
 
 ROOT = Path(__file__).parents[1]
 SMALL = ["model=mlp", "model.hidden=[16]", "batch_size=16", "epochs=1", "workers=5", "evaluate.points=3"]
+SMALL += ["budget=per_worker"]  # so that checkouts with other defaults make the same runs
 SIM = ["launcher=sim", "cluster=heterogeneous", "optimizer.window=3", *SMALL]
 RAY = ["launcher=ray", "optimizer.window=3", *SMALL]
 TABLES = ("commits", "evals", "events")
@@ -82,7 +83,8 @@ FEATURES = {
     },
     "shared": {
         "asynchronous": "optimizer=downpour budget=shared schedule=cosine",
-        "barrier": "optimizer=synchronous budget=shared schedule=cosine dataset.partition=dirichlet",
+        "barrier": "optimizer=synchronous budget=shared schedule=cosine dataset.partition=dirichlet "
+        "clients.weighting=equal",
         "absences": f"optimizer=averaging budget=shared schedule=cosine {IN_SECONDS} {CONTINUE}",
     },
     "quorum": {
@@ -152,7 +154,7 @@ def cases(optimizers: Sequence[str]) -> Iterator[Case]:
     network = ["cluster=ethernet_1g", "cluster.network.shared=true", "cluster.server.seconds=0.004"]
     yield Case("network", [*SIM, *network, "optimizer=agn", "cluster.server.law=exponential"])
     yield Case("stragglers", [*SIM, "cluster=stragglers", "optimizer=backup", "optimizer.backups=2"])
-    yield Case("dirichlet", [*SIM, "optimizer=fedbuff", "dataset.partition=dirichlet"])
+    yield Case("dirichlet", [*SIM, "optimizer=fedbuff", "dataset.partition=dirichlet", "clients.weighting=equal"])
     yield Case("dropped", [*SIM, "optimizer=downpour", "local=sgd", "local.learning_rate=1e30", "on_bad_commit=drop"])
     yield Case("diverged", [*SIM, "optimizer=downpour", "local=sgd", "local.learning_rate=1e30"])
     yield Case("diagnostics", [*SIM, "optimizer=dynsgd", "diagnostics=[progress]"])
@@ -161,7 +163,7 @@ def cases(optimizers: Sequence[str]) -> Iterator[Case]:
     yield Case("stop-accuracy", [*SIM, "optimizer=adag", "epochs=20", "stop.accuracy=0.5", "evaluate.every=5"])
     yield Case("stop-updates", [*SIM, "optimizer=rennala", "epochs=null", "stop.updates=17"])
     yield Case("stop-seconds", [*SIM, "optimizer=averaging", "epochs=null", "stop.seconds=0.5"])
-    yield Case("cnn", ["launcher=sim", "optimizer=agn", "model=cnn", "epochs=0.2", "workers=2"])
+    yield Case("cnn", ["launcher=sim", "optimizer=agn", "model=cnn", "epochs=0.2", "workers=2", "budget=per_worker"])
     plane = ["dataset=none", "epochs=null", "stop.updates=40", "launcher=sim", "local=sgd", "local.learning_rate=0.001"]
     yield Case("beale", [*plane, "model=beale", "optimizer=aeasgd", "workers=3"])
     yield Case("quadratic", [*plane, "model=quadratic", "optimizer=downpour", "workers=3"])

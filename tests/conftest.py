@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 from hypothesis import HealthCheck, settings
 
+from distopt.schema import epochs
 from distopt.system.files import programs
 from tests.suite import IS_MAIN_PROCESS, ROOT, SCRATCH_VARIABLE
 
@@ -51,13 +52,20 @@ settings.load_profile(os.environ.get("DISTOPT_FUZZ", "few"))
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
-    """Apply the markers `figures` and `vectorized` to a test and its fixtures."""
+    """Apply the markers `figures` and `vectorized` to a test and its fixtures, and shorten the digits' default run."""
     with pytest.MonkeyPatch.context() as patch:
+        if "shipped_epochs" not in getattr(item, "fixturenames", ()):
+            patch.setitem(epochs.BY_DATASET, "digits", epochs.USUAL)
         if not item.get_closest_marker("figures"):
             patch.setattr("distopt.report.figures.literal.Figure.savefig", _save_placeholder)
         if item.get_closest_marker("vectorized"):
             patch.setattr("distopt.launchers.inprocess.engine_plan._is_short", lambda experiment, runs: False)
         return (yield)
+
+
+@pytest.fixture
+def shipped_epochs() -> None:
+    """Keep the digits' default epochs, as other processes do. Most tests need only a fifth of them."""
 
 
 def _save_placeholder(figure: Any, target: Any, **options: Any) -> None:

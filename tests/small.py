@@ -23,7 +23,8 @@ UNEVEN = [0, 1, 1, 2, 0, 1, 0, 0, 2, 1, 2, 0, 1, 0, 2, 2, 1, 0]
 
 @cache
 def _defaults() -> dict[str, Any]:
-    return configuration.validate(configuration.compose(["epochs=null", "stop.updates=1000000", "evaluate.every=1"]))
+    overrides = ["stop.updates=1000000", "evaluate.every=1", "budget=per_worker"]  # tests give each worker its steps
+    return configuration.validate(configuration.compose(overrides))
 
 
 def experiment(

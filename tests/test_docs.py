@@ -158,7 +158,7 @@ def test_commands_parse_and_compose(page, own, tmp_path, monkeypatch):
 
 
 @pytest.mark.figures
-def test_the_quickstart_ends_with_a_figure_and_a_table(tmp_path, monkeypatch, capsys):
+def test_the_quickstart_ends_with_a_figure_and_a_table(tmp_path, monkeypatch, capsys, shipped_epochs):
     monkeypatch.chdir(tmp_path)
     printed = ""
     for words in commands(QUICKSTART):
@@ -233,9 +233,9 @@ def test_predictions_are_what_the_command_prints(capsys, command, shown):
     assert [line for line in shown.splitlines() if line not in printed] == []
 
 
-def test_the_first_run_of_the_readme_has_its_accuracy(tmp_path):
+def test_the_first_run_of_the_readme_has_its_accuracy(tmp_path, shipped_epochs):
     run = distopt.run([*commands(README)[0][1:], "launcher=sim", f"output={tmp_path}"])
-    assert run.summary["validation_accuracy_final"] == pytest.approx(0.97, abs=0.01)
+    assert run.summary["validation_accuracy_final"] == pytest.approx(0.96, abs=0.01)
 
 
 def test_the_optimizer_of_the_readme_is_local_sgd_with_a_median(tmp_path, monkeypatch):

@@ -8,7 +8,7 @@ workloads:  # overrides of `distopt advise`; final_seeds fresh seeds measure eac
     dataset=austen dataset.context=16 dataset.validation_fraction=0.002
     model=gpt model.width=32 model.layers=1 model.heads=2 model.tied=false batch_size=8
     evaluate.average=polynomial metric=average_bits_per_byte target=2.9 final_seeds=3
-settings: workers=16 epochs=null steps=20000 evaluate.samples=100  # of all workloads
+settings: workers=16 epochs=null steps=20000 evaluate.samples=100 budget=per_worker clients.weighting=equal  # of all workloads
 optimizers:  # the baselines, beside one worker
   - synchronous
   - synchronous compression=both compression@compression.commits=int8

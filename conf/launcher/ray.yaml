@@ -14,6 +14,6 @@ object_store_bytes: null  # shared memory of a local cluster; null: sized from t
 log_to_driver: false  # show what actors print
 timeout: 120  # seconds to wait for the start of actors, for a silent server and for a silent worker
 on_server_loss: restore  # if the server is lost: fail, or restore it from the last checkpoint if there is one
-on_worker_loss: fail  # if a worker is lost: fail (the run ends, and can be resumed), continue (the others take over its budget) or replace
+on_worker_loss: fail  # if a worker is lost: fail (the run ends, and can be resumed), continue (the others take its steps) or replace
 on_stall: lose  # if a worker's window takes ten times as long as usual, and longer than timeout: lose the worker, or warn
 chaos: null  # deliberate faults of calls to the server, for tests: {seed: 0, request: 0.1, reply: 0.1, late: 0.1, twice: 0.1, latency: 0.01}

@@ -14,7 +14,6 @@ model:
   precision: float32  # of computing; bf16: products and frozen weights are bfloat16, trained parameters stay float32
   sharding: none  # of each array over the devices of a worker (launcher.devices_per_worker): none, fsdp or tensor
 # defaults for fine-tuning
-epochs: 1
 batch_size: 4
 local:
   learning_rate: 0.0001

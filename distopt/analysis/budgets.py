@@ -10,9 +10,10 @@ from distopt.metrics.convergence import curve
 from distopt.runs.commands import read_commands
 from distopt.runs.health import FEWEST, is_improving
 from distopt.runs.results import Run
-from distopt.runs.unconverged import describe_preempted_limit, find_exhausted_budget
+from distopt.runs.unconverged import find_exhausted_budget
 from distopt.schema import BUDGETS, SAMPLE_BUDGETS
 from distopt.schema.choices import packaged
+from distopt.schema.epochs import has_default_budget
 from distopt.schema.overrides import Overrides
 from distopt.settings import flat
 
@@ -52,12 +53,9 @@ def _name_longer_folder(output: Path) -> Path:
 
 def enlarge_budget(run: Run) -> dict[str, str]:
     """Return the overrides that let a run train for longer; none if it has trained enough."""
-    if describe_preempted_limit(run):
-        return {"epochs": "null"}
     settings = flat(run.config)
     budget = [key for key in SAMPLE_BUDGETS if settings[key] is not None][:1]
-    default = budget == ["epochs"] and settings["epochs"] == packaged("config")["epochs"]
-    too_short_to_judge = default and run.status == "done" and 0 < run.summary["updates"] < FEWEST
+    too_short_to_judge = has_default_budget(settings) and run.status == "done" and 0 < run.summary["updates"] < FEWEST
     if not is_undertrained(run) and not too_short_to_judge:
         return {}
     factor = _factor(run)

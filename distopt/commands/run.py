@@ -40,7 +40,7 @@ the settings that most runs need:
   workers=8                 the number of workers
   model=cnn                 the model, or your own as model=./model.py:Net
   dataset=mnist             the data, or your own as dataset.file=PATH
-  epochs=10                 the budget of all workers together; or steps=N for each, or tokens=N
+  epochs=10                 the budget of all workers together; or steps=N, tokens=N, stop.seconds=S
   batch_size=64             samples in one local step
   launcher=sim              simulate the workers, instead of starting processes on Ray
   cluster=wan               the simulated network and step times

@@ -2,12 +2,23 @@
 
 from omegaconf import Container, OmegaConf
 
+from distopt.schema import BUDGETS
+from distopt.schema.epochs import find_default_epochs
+
 
 def register() -> None:
     """Register the interpolations with OmegaConf."""
+    OmegaConf.register_new_resolver("default_epochs", choose_epochs, replace=True)
     OmegaConf.register_new_resolver("first_found", first_found, replace=True)
     OmegaConf.register_new_resolver("inverse", inverse, replace=True)
     OmegaConf.register_new_resolver("workers_times", multiply_workers, replace=True)
+
+
+def choose_epochs(*, _root_: Container) -> int | None:
+    """Return the default epochs; None if another setting says how long the run is."""
+    if any(OmegaConf.select(_root_, key) is not None for key in BUDGETS if key != "epochs"):
+        return None
+    return find_default_epochs(OmegaConf.select(_root_, "model.name"), OmegaConf.select(_root_, "dataset.name"))
 
 
 def multiply_workers(factor: float, least: int = 0, *, _root_: Container) -> int:

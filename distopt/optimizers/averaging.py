@@ -3,7 +3,7 @@
     θ̃ ← (1/n) Σₖ θᵏ
     θᵏ ← θ̃
 
-`fedavg` weights the workers by their samples.
+Unequal shards count by their samples, as in `fedavg`.
 
 Family: local steps.
 Use: Networks that are too slow to average gradients after every step.

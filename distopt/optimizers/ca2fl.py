@@ -8,8 +8,8 @@ changes the center only by the difference to what it sent before, and h̄ weighs
 goes on from the present center.
 
 As in `fedbuff`, every commit counts as an update, and the rest of a buffer is applied when training ends. A refused
-commit takes a place in the buffer and adds nothing. A worker that is lost, or whose budget has ended, leaves its last
-update in h̄, which moves the center for ever: let all workers train to the end (epochs=null stop.seconds=...).
+commit takes a place in the buffer and adds nothing. A worker that is lost, or whose own budget has ended, leaves its
+last update in h̄, which moves the center for ever.
 
 Family: asynchronous on non-IID data.
 Use: The setting of `fedbuff` with non-IID clients, if the server can store an update for each client.

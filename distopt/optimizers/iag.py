@@ -10,8 +10,7 @@ where gradients are exact, the only point that does not move is the minimum of Î
 
 The price: n copies of the parameters at the server, all read at every update, and a gradient of a slow worker that is
 applied at every update until the next one arrives, which bounds the learning rate. A worker that is lost, or whose
-budget has ended, leaves its last gradient in the table. It pulls the center until `forget_after`; with budgets in time
-(epochs=null stop.seconds=...) all workers train to the end.
+own budget has ended, leaves its last gradient in the table. It pulls the center until `forget_after`.
 
 Family: asynchronous on non-IID data.
 Use: Removing the bias towards fast workers' data, if the server can store a gradient for each worker.

@@ -14,8 +14,8 @@ has no such bound), and what fast workers compute meanwhile is not lost but lowe
 
 `update` counts every commit, also one that only gathers and moves nothing; so do the column `staleness` and
 `stop.updates`. The column `delay` is the moves between a worker's pull and its commit. The server keeps two tables of n
-copies of the parameters. A worker that is lost, or whose budget has ended, would be waited for in vain: nothing moves
-any more, until `forget_after`. With budgets in time (epochs=null stop.seconds=...) all workers train to the end.
+copies of the parameters. A worker that is lost, or whose own budget has ended, would be waited for in vain: nothing
+moves any more, until `forget_after`.
 
 Family: asynchronous on non-IID data.
 Use: Non-IID data on workers of such different speeds that the gradients of `iag` would grow too old.

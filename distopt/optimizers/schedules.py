@@ -127,7 +127,7 @@ def unfit(schedule: Schedule, clock: str, length: float, budget: float) -> list[
     if length == math.inf:
         return [
             f"schedule.length=null: nothing says how long the schedule is; set it in {clock}, or set a budget (epochs, "
-            "steps or tokens)"
+            "steps, tokens or stop.updates)"
         ]
     if length > budget:
         return [

@@ -39,7 +39,6 @@ from distopt.system.files.atomic import replacing, write_atomically
 from distopt.system.files.lock import Lock
 from distopt.system.files.rescue import make_refuge, retry_write
 from distopt.system.files.untrusted import BROKEN, read_mapping
-from distopt.training.checks import support
 from distopt.training.checks.schedule_fit import ScheduleWatch
 from distopt.training.evaluation.constant_loss import compute_constant_loss
 from distopt.training.evaluation.optimum import known
@@ -324,10 +323,8 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "constant_loss": None,
         "shard_sizes": [len(shard) for shard in experiment.problem.shards] if data else None,
         "local_steps": int(experiment.budget.steps.sum()) if experiment.budget.limited else None,
-        "needs_full_quorum": experiment.budget.synchrony.whole,
         "worker_steps": experiment.budget.steps.tolist() if _can_finish_early(experiment) else None,
         **forecast.describe_fit(experiment.clock),
-        "can_share_budget": "sharing" not in support.list_refused(experiment.config, experiment.method.optimizer),
         "after_loss": experiment.method.optimizer.after_loss,
         "clipping": clipping and clipping._replace(limit=float(clipping.limit))._asdict(),
         **_describe_trace(experiment.config),

@@ -1,4 +1,4 @@
-"""The warnings for a run that left much of its budget unused, or whose last workers trained alone."""
+"""The warning for a run with `budget=per_worker` in which some workers finished early."""
 
 from typing import NamedTuple
 
@@ -7,6 +7,7 @@ import numpy as np
 from distopt.errors import ResultsError
 from distopt.runs.results import Run, read_columns
 
+REMEDY = "set budget=shared, so that all train until the end"
 USED = 0.95  # share of its local steps below which a run has not used its budget
 LONG_TAIL = 0.25  # share of a run's time that distorts its measured times, whatever happens to the loss
 RISE = 0.1  # share by which the loss must rise in a shorter tail
@@ -68,34 +69,24 @@ def _find_start_of_tail(run: Run) -> tuple[int, float] | None:
 
 
 def describe_early_finishers(run: Run) -> str | None:
-    """Return a warning if finished workers were missing for long, or if the loss rose without them."""
+    """Return a warning if workers with budgets of their own ended the run early, or left the others alone."""
+    effect = run.info.get("worker_steps") and (_describe_unused_steps(run) or _describe_tail(run))
+    return f"some workers finished early: {effect}; {REMEDY}" if effect else None
+
+
+def _describe_unused_steps(run: Run) -> str | None:
+    budget = sum(run.info["worker_steps"])
+    steps = round((run.summary.get("window_mean") or 0) * run.summary["commits"])
+    if run.status != "done" or run.info.get("launcher") == "replay" or steps >= USED * budget:
+        return None
+    return f"the run has used only {100 * steps / budget:.0f} % of its budget, {steps:,} of {budget:,} local steps"
+
+
+def _describe_tail(run: Run) -> str | None:
     tail = measure_tail(run)
     if tail is None or not (tail.has_loss_risen or tail.time_share >= LONG_TAIL):
         return None
     effect = f"they were missing for the last {max(1, 100 * tail.time_share):.0f} % of the time"
     if tail.has_loss_risen:
         effect += f", in which the loss rose from {tail.loss_before:.4g} to {tail.final_loss:.4g}"
-    return f"some workers finished early: {effect}; {suggest_common_end(run)}"
-
-
-def describe_unused_budget(run: Run) -> str | None:
-    """Return a warning if a run is done with clearly fewer local steps than its budget, whatever the cause."""
-    budget, summary = run.info.get("local_steps"), run.summary
-    if run.status != "done" or not budget or run.info.get("launcher") == "replay":
-        return None
-    steps = round((summary.get("window_mean") or 0) * summary["commits"])
-    if steps >= USED * budget:
-        return None
-    if run.info.get("needs_full_quorum"):
-        cause = "every update needs its full quorum, so training ended when the first workers had finished"
-    else:
-        cause = "the steps of absent or lost workers were not made up"
-    used = f"{100 * steps / budget:.0f} % of its budget, {steps:,} of {budget:,} local steps"
-    return f"the run has used only {used}: {cause}; {suggest_common_end(run)}"
-
-
-def suggest_common_end(run: Run) -> str:
-    """Return how all workers of a run can train until its end."""
-    if run.info.get("can_share_budget"):
-        return "set budget=shared, so that all train until the end"
-    return "use stop.seconds or stop.updates as the only budget (epochs=null), so that all train until the end"
+    return effect

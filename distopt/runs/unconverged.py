@@ -4,12 +4,7 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
-from distopt.runs.early_finishers import (
-    describe_early_finishers,
-    describe_unused_budget,
-    measure_tail,
-    suggest_common_end,
-)
+from distopt.runs.early_finishers import REMEDY, describe_early_finishers, measure_tail
 from distopt.runs.health import Diagnosis, Health, diagnose_run
 from distopt.runs.participation import (
     describe_clipping,
@@ -21,7 +16,6 @@ from distopt.runs.participation import (
 )
 from distopt.runs.results import Run
 from distopt.schema import SAMPLE_BUDGETS
-from distopt.schema.choices import packaged
 from distopt.system.extras import optional
 
 HEALTH = "health"  # the label of the warning about a run's curves
@@ -78,7 +72,7 @@ def suggest_remedy(run: Run, diagnosis: Diagnosis) -> str | None:
     if attack != "none" and health in (Health.UNSTABLE, Health.LEARNT_NOTHING):
         return f"compare with attack=none to see whether attack={attack} causes that"
     if health in (Health.UNSTABLE, Health.PAST_BEST) and not diagnosis.overfits and _has_risen_only_in_tail(run):
-        return suggest_common_end(run)
+        return REMEDY
     if diagnosis.overfits:
         return "the model overfits, so lower the budget or regularize it"
     if health in (Health.UNSTABLE, Health.PAST_BEST):
@@ -86,7 +80,7 @@ def suggest_remedy(run: Run, diagnosis: Diagnosis) -> str | None:
         return f"lower {rate} or optimizer.window" if has_local_steps else f"lower {rate}"
     if health is Health.LEARNT_NOTHING:
         return f"tune {rate} with `distopt tune`, and check the budget and the data"
-    if health is Health.IMPROVING and (budget := find_exhausted_budget(run)) and not describe_preempted_limit(run):
+    if health is Health.IMPROVING and (budget := find_exhausted_budget(run)):
         return f"train for longer than {budget}, or tune {rate} with `distopt tune`"
     return None
 
@@ -94,18 +88,6 @@ def suggest_remedy(run: Run, diagnosis: Diagnosis) -> str | None:
 def _has_risen_only_in_tail(run: Run) -> bool:
     tail = measure_tail(run) if run.finished else None
     return tail is not None and tail.has_loss_risen and tail.was_near_best
-
-
-def describe_preempted_limit(run: Run) -> str | None:
-    """Return a warning if the default budget ended a run before a limit that the user set."""
-    stop = run.config.get("stop", {}) if run.info.get("local_steps") and run.info.get("launcher") != "replay" else {}
-    limits = [f"stop.{key}={stop[key]}" for key in ("updates", "seconds") if stop.get(key)]
-    default, updates = f"epochs={packaged('config')['epochs']}", run.summary.get("updates")
-    if not limits or find_exhausted_budget(run) != default or updates == stop["updates"]:
-        return None
-    return (
-        f"the default {default} ended the run after {updates:,} updates, before {' or '.join(limits)}: add epochs=null"
-    )
 
 
 def find_exhausted_budget(run: Run) -> str | None:
@@ -118,13 +100,11 @@ def find_exhausted_budget(run: Run) -> str | None:
 
 #: by their labels in a run's summary, which are also their kinds of caveat
 CHECKS = {
-    "budget": Check(describe_preempted_limit, "the default epochs ended runs before their limit; add epochs=null"),
     "stall": Check(describe_stall, "runs ended early, since absent workers never return", voids_ranking=True),
     "trace": Check(describe_unmet_trace, "runs never meet cluster.failures.trace", voids_ranking=True),
     "failures": Check(describe_waiting, "updates waited for failed workers"),
     "departed": Check(describe_departures, "the method does not forget a worker that leaves"),
     "dropped": Check(describe_ignored_workers, "the commits of some workers come too late to be accepted"),
     "clipped": Check(describe_clipping, "a limit of the optimizer clipped commits"),
-    "unused": Check(describe_unused_budget, "runs used clearly less than their budget", voids_ranking=True),
-    "end": Check(describe_early_finishers, "some workers finished early, and others trained alone", voids_ranking=True),
+    "end": Check(describe_early_finishers, "with budget=per_worker some workers finished early", voids_ranking=True),
 }

@@ -31,6 +31,9 @@ defaults:
   - override /launcher: sim
 seed: 42
 workers: 4
+budget: per_worker  # as published
+clients:
+  weighting: equal
 batch_size: 32
 epochs: null
 steps: 2000  # the schedule spans all 8,000 steps of the source
@@ -54,6 +57,7 @@ dataset:
   factory: ./reproductions/mixture.py:make_data
 cluster:
   step:
+    seconds: 0.01
     law: trace
     trace: ./reproductions/step_times.csv.gz  # 2,000 equal steps of each worker
 evaluate:

@@ -28,6 +28,12 @@ defaults:
   - override /dataset: mnist
   - override /launcher: sim
 workers: 25
+budget: per_worker  # as published
+cluster:
+  step:
+    seconds: 0.01
+clients:
+  weighting: equal
 batch_size: 32
 epochs: null
 steps: 30

@@ -26,6 +26,12 @@ defaults:
   - override /launcher: sim
 seed: 42
 workers: 4
+budget: per_worker  # as published
+cluster:
+  step:
+    seconds: 0.01
+clients:
+  weighting: equal
 batch_size: 32
 epochs: null
 steps: 100

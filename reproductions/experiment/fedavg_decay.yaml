@@ -30,6 +30,10 @@ defaults:
   - override /dataset: mnist
   - override /launcher: sim
 workers: 100
+budget: per_worker  # as published
+cluster:
+  step:
+    seconds: 0.01
 batch_size: 64
 epochs: null
 steps: 1000  # of a client on average: 200 rounds

@@ -24,6 +24,10 @@ defaults:
   - override /dataset: mnist
   - override /launcher: sim
 workers: 100
+budget: per_worker  # as published
+cluster:
+  step:
+    seconds: 0.01
 batch_size: 10
 epochs: null
 clients:

@@ -9,6 +9,10 @@ defaults:
   - override /dataset: object
   - override /launcher: sim
 workers: 100
+budget: per_worker  # as published
+cluster:
+  step:
+    seconds: 0.01
 batch_size: 20
 epochs: null
 clients:

@@ -8,6 +8,9 @@ defaults:
   - override /dataset: austen
   - override /launcher: sim
 workers: 16
+budget: per_worker  # as published
+clients:
+  weighting: equal
 batch_size: 8
 epochs: null
 dataset:

@@ -30,5 +30,11 @@ defaults:
   - override /dataset: cifar10
   - override /launcher: sim
 workers: 16
+budget: per_worker  # as published
+cluster:
+  step:
+    seconds: 0.01
+clients:
+  weighting: equal
 batch_size: 128
 epochs: 1

@@ -50,6 +50,12 @@ defaults:
   - override /dataset: object
   - override /launcher: sim
 workers: 32
+budget: per_worker  # as published
+cluster:
+  step:
+    seconds: 0.01
+clients:
+  weighting: equal
 batch_size: 1
 epochs: null
 steps: 400

@@ -19,7 +19,7 @@ from distopt.search.advice.question import ask
 from distopt.search.tune import tune
 from scripts.advice.runs import rerun
 
-COMMON = "launcher=sim epochs=null steps=null"
+COMMON = "launcher=sim epochs=null steps=null budget=per_worker clients.weighting=equal"
 PROBLEMS = {
     "matrix": "dataset=matrix model=factorisation workers=4 cluster=stragglers stop.seconds=5 metric=rmse target=0.03",
     "mnist": "dataset=mnist model=logistic evaluate.samples=100 workers=4 cluster=wan stop.seconds=8 target=0.91",

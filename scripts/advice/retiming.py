@@ -13,6 +13,7 @@ from distopt.search.advice.timing import Timing
 from scripts.advice.runs import rerun
 
 PROBLEM = "workers=8 model.hidden=[32] dataset.partition=dirichlet dataset.alpha=0.5 steps=3000 metric=loss target=0.3"
+PROBLEM += " budget=per_worker clients.weighting=equal"  # as published
 CLUSTERS = ("cluster=stragglers", "cluster=wan", "cluster=ethernet_1g cluster.proxy_for=1e6")
 SETTINGS = (
     "optimizer=synchronous local.learning_rate=0.02",

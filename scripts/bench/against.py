@@ -26,8 +26,8 @@ WORDS = "experiment=study/words workers=8 epochs=null cluster=ethernet_10g stop.
 RATES = ",".join(f"{0.001 * 1.2**i:.6f}" for i in range(20))
 COMMANDS = {
     "tuning": f"tune {WORDS} metric=suboptimality target=0.02 optimizer=downpour",
-    "sweep": f"run -m launcher=sim epochs=5 workers=8 local.learning_rate={RATES} seed=range(10)",
-    "run": "run optimizer=adag workers=16",
+    "sweep": f"run -m launcher=sim epochs=5 budget=per_worker workers=8 local.learning_rate={RATES} seed=range(10)",
+    "run": "run optimizer=adag workers=16 epochs=40 budget=per_worker",
 }
 
 

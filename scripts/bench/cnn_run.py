@@ -21,7 +21,7 @@ CHUNK = 256  # samples that PyTorch evaluates together
 RUN = (
     f"run launcher=sim dataset=npz model=cnn optimizer=local_sgd optimizer.window={WINDOW} workers={WORKERS} "
     f"batch_size={BATCH_SIZE} local=adam local.learning_rate=0.001 epochs=1 evaluate.points=10 "
-    f"evaluate.samples={EVALUATED}"
+    f"evaluate.samples={EVALUATED} budget=per_worker"
 )
 TOLERANCE = 0.05  # between the sides' final accuracies
 

@@ -14,7 +14,7 @@ from scripts.bench.tools import Measure
 
 TEXT = "dataset=pydoc dataset.context=16 dataset.validation_fraction=0.0005"
 GPT = f"model=gpt model.width=512 model.layers=10 model.heads=8 {TEXT} batch_size=4 workers=2 optimizer=diloco"
-SHORT = "optimizer.window=1 epochs=null evaluate.samples=8 evaluate.share=null"
+SHORT = "optimizer.window=1 epochs=null evaluate.samples=8 evaluate.share=null budget=per_worker"
 RUNS = {
     "mlp": ("MLP with 16 million parameters, ADAG, 4 simulated workers", "model.hidden=[4000,4000] workers=4 steps=3"),
     "resnet": (

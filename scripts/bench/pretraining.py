@@ -29,7 +29,7 @@ from scripts.tools import processes
 SHARDS, OPEN_FILES = 1028, 1024
 SHORT = (
     "experiment=pretrain workers=2 dataset.context=128 batch_size=1 micro_batch_size=null steps=5 evaluate.points=1 "
-    "evaluate.samples=1 launcher.timeout=600"
+    "evaluate.samples=1 launcher.timeout=600 budget=per_worker"
 )
 OPTIMIZERS = {"synchronous": "optimizer=synchronous", "diloco": "optimizer=diloco optimizer.window=1"}
 HOSTS = {"WorkerHost": "worker", "CoordinatorHost": "server", "ServerHost": "server", "EvaluatorHost": "evaluator"}

@@ -48,7 +48,7 @@ def run(*overrides: str, data: Path, **variables: str) -> Any:
     with_data = [f"dataset.file={data}", "dataset=npz"] if "dataset=npz" in overrides else []
     rest = [override for override in overrides if override != "dataset=npz"]
     output = tempfile.mkdtemp(dir=data.parent)
-    command = [sys.executable, "-m", "distopt", "run", *rest, *with_data, f"output={output}"]
+    command = [sys.executable, "-m", "distopt", "run", "budget=per_worker", *rest, *with_data, f"output={output}"]
     done = subprocess.run(command, capture_output=True, text=True, check=False, env={**os.environ, **variables})
     if done.returncode:
         raise SystemExit(f"{' '.join(command)}\n{done.stderr}")

@@ -15,14 +15,16 @@ from scripts.bench.tools import Measure, compared, repeated
 from scripts.tools import folders, network
 
 RATES = ",".join(f"{0.001 * 1.2**i:.6f}" for i in range(20))
+BUDGET = "epochs=40 budget=per_worker"  # of the published measurements
 FIRST_SWEEP = "run -m launcher=sim optimizer=adag,agn,aeasgd,downpour,dynsgd,synchronous workers=4,8,16"
+FIRST_SWEEP += f" {BUDGET}"
 SPOT_RUN = "run launcher=sim model=logistic workers=32 optimizer=diloco optimizer.window=5 epochs=null stop.updates=274"
 COMMANDS = {  # with a description where the command is too long to show
-    "predict": ("predict optimizer=adag workers=16", None),
-    "sim": ("run optimizer=adag workers=16 launcher=sim", None),
-    "ray": ("run optimizer=adag workers=16", None),
+    "predict": (f"predict optimizer=adag workers=16 {BUDGET}", None),
+    "sim": (f"run optimizer=adag workers=16 launcher=sim {BUDGET}", None),
+    "ray": (f"run optimizer=adag workers=16 {BUDGET}", None),
     "sweep": (
-        f"run -m launcher=sim epochs=5 workers=8 local.learning_rate={RATES} seed=range(10)",
+        f"run -m launcher=sim epochs=5 budget=per_worker workers=8 local.learning_rate={RATES} seed=range(10)",
         "a sweep of 200 simulated runs: 8 workers, 5 epochs of the digits",
     ),
     "tune": (
@@ -63,7 +65,9 @@ def measure_own_loss(data: Path) -> Iterator[Measure]:
     """Measure a first, short run of tiny models with a loss of their own, beside the packaged loss."""
     file = Path(__file__).with_name("own_loss_models.py")
     for framework, model in (("Flax", "Transformer"), ("Equinox", "build_mlp")):
-        start = partial(_time_cold_start, data.parent, "run launcher=sim steps=20", f"model={file}:{model}")
+        start = partial(
+            _time_cold_start, data.parent, "run launcher=sim steps=20 budget=per_worker", f"model={file}:{model}"
+        )
         own_loss = partial(start, f"model.loss={file}:compute_{framework.lower()}_loss")
         subject = f"processor time of a first run with an own loss in {framework}"
         yield compared(subject, "s", own_loss, "packaged loss", start)

@@ -22,7 +22,7 @@ from scripts.tools.processes import Cluster
 
 MODEL = "model.hidden=[128,128]"
 JAMMED = f"model={jammed.__file__}:{jammed.jammed_mlp.__name__}"
-TASK = ["workers=4", MODEL, "batch_size=128", "epochs=150", "evaluate.points=1"]
+TASK = ["workers=4", MODEL, "batch_size=128", "epochs=150", "budget=per_worker", "evaluate.points=1"]
 ACTORS = ["launcher=ray", "launcher.workers_per_actor=2"]
 UNDISTURBED = ["launcher=sim", "cluster=heterogeneous"]
 SEEDS = 5

@@ -38,6 +38,7 @@ def _sweep_rates(name: str, method: str, budget_factor: int, folder: Path) -> li
     overrides = f"launcher=sim {problem.overrides.format(tables=folder)} {method} evaluate.share=null"
     settings = {
         "workers": problem.workers,
+        "budget": "per_worker",
         "steps": budget_factor * STEPS,
         "evaluate.points": budget_factor * POINTS,
         "local.learning_rate": list(problem.rates),

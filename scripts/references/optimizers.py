@@ -38,13 +38,13 @@ class Family(NamedTuple):
 RESULTS = Path(__file__).with_name("examples.jsonl")
 PARAMETERS = 4810  # of the MLP that the pages' commands train
 MODEL_BYTES = 4 * PARAMETERS
-STRAGGLERS = "cluster=stragglers budget=shared"
+STRAGGLERS = "cluster=stragglers"
 FAMILIES = {
     "synchronous": Family("Workers send gradients and wait for each other. The server takes the steps."),
     "local steps": Family("Workers take several steps of their own between two synchronous exchanges.", "cluster=wan"),
     "federated": Family(
         "Rounds of local steps, designed for [clients with non-IID data](../federated.md).",
-        "dataset.partition=dirichlet clients.weighting=samples budget=shared",
+        "dataset.partition=dirichlet",
     ),
     "asynchronous": Family("The server applies each commit as it arrives.", STRAGGLERS),
     "staleness-aware": Family("Asynchronous methods that damp, correct or drop stale commits.", STRAGGLERS),
@@ -56,7 +56,7 @@ FAMILIES = {
     ),
     "asynchronous on non-IID data": Family(
         "These remove [the bias towards the data of fast workers](../federated.md#non-iid-data).",
-        "dataset.partition=dirichlet epochs=null stop.updates=1000",
+        "dataset.partition=dirichlet stop.updates=1000",
     ),
     "decentralized": Family("There is no server: workers [gossip with their neighbours](../decentralized.md)."),
     "hierarchical": Family("Each region has [a server](../decentralized.md), below a global one.", "cluster=regions"),
@@ -116,7 +116,9 @@ class Method(NamedTuple):
     @property
     def overrides(self) -> str:
         """Those of its page's command."""
-        overrides = f"launcher=sim optimizer={self.name} local=sgd {FAMILIES[self.family].example} {self.example}"
+        example = f"{FAMILIES[self.family].example} {self.example}"
+        budget = "" if "stop.updates" in example else "epochs=40"
+        overrides = f"launcher=sim optimizer={self.name} local=sgd {budget} {example}"
         return " ".join({each.partition("=")[0]: each for each in overrides.split()}.values())
 
 

@@ -142,6 +142,7 @@ def measure_regrets(library: Library, benchmark: Benchmark, searches: int) -> It
     """Yield the regret of each search, method and ratio, with the search's trials and steps of a worker."""
     problem, lead = library.problem, library.tune_one_worker()
     overrides = f"{problem.overrides} epochs=null stop.seconds={problem.seconds} target={problem.target}"
+    overrides += " budget=per_worker clients.weighting=equal"  # as published
     workloads = {"small": Overrides.parse(f"{overrides} metric=average_accuracy")}
     benchmark = benchmark._replace(workloads=workloads, worker_momentum=True)
     enter = cache(partial(protocol.enter_method, benchmark, "small", shared=Overrides()))

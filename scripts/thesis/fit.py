@@ -19,7 +19,7 @@ from distopt.settings import changed
 from scripts.thesis import published
 
 SAMPLES, PARAMETERS = 60_000, 4_798_010  # MNIST, and the MLP 784-1000-2000-1000-10
-SETUP = ["cluster=thesis", "batch_size=128", "epochs=40"]
+SETUP = ["cluster=thesis", "batch_size=128", "epochs=40", "budget=per_worker"]
 RULES = {"agn": ["optimizer=agn"], "aeasgd": ["optimizer=aeasgd", "optimizer.atomic=false"]}
 SCHEDULES = 12  # seeds whose staleness is pooled
 #: the fitted settings with their starting values

@@ -84,6 +84,7 @@ def test_a_schedule_ends_with_the_run_whoever_is_absent(tmp_path, overrides, row
 
 def test_unequal_budgets_keep_their_learning_rates_through_an_outage_that_is_waited_for(tmp_path):
     overrides = f"optimizer=averaging local=sgd optimizer.window=2 epochs=3 stop.updates=null {COSINE} launcher.width=1"
+    overrides += " budget=per_worker clients.weighting=equal"
     plain = trained(built(overrides)).commits
     disturbed = trained(built(f"{overrides} {write_trace(tmp_path, '1,0.05,0.2')}")).commits
     assert plain.groupby("update").size().nunique() > 4
@@ -110,7 +111,7 @@ def by_rate():
 def test_windows_that_are_planned_by_the_rate_follow_the_rate_that_they_get(tmp_path):
     (path := tmp_path / "by_rate.py").write_text(BY_RATE)
     overrides = f"optimizer={path}:by_rate steps=21 {COSINE} {write_trace(tmp_path, '0,0,28 1,0,28', ROUNDS)}"
-    commits = trained(build_task(f"{overrides} stop.updates=24")).commits
+    commits = trained(build_task(f"{overrides} stop.updates=24 budget=per_worker")).commits
     length = 14  # counted with the plan for 21 steps: half of the workers take 22 windows of one step, and two of three
     np.testing.assert_allclose(commits["rate"], compute_cosine(commits["clock"].clip(upper=length), length), atol=1e-7)
     planned = np.where(commits["clock"] < length / 2, 1, WINDOW)

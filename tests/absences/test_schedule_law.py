@@ -15,10 +15,10 @@ pytestmark = pytest.mark.vectorized
 
 #: each gives 20 rounds without outages
 ENDS = {
-    "budget": "stop.updates=null",
+    "budget": "stop.updates=null budget=per_worker",
     "shared": "stop.updates=20 budget=shared",
-    "updates": "stop.updates=20",
-    "seconds": "stop.updates=null stop.seconds=0.595 cluster.step.law=deterministic",
+    "updates": "stop.updates=20 budget=per_worker",
+    "seconds": "stop.updates=null stop.seconds=0.595 cluster.step.law=deterministic budget=per_worker",
 }
 CLOCKS = {
     "steps": "optimizer=averaging",
@@ -79,6 +79,7 @@ def test_gossip_that_waits_for_an_outage_completes_its_schedule_in_time(tmp_path
 
 def test_a_fold_that_ends_with_the_smallest_shard_completes_its_schedule():
     overrides = f"optimizer=averaging optimizer.window=2 fold=median local=sgd local.learning_rate={RATE} {COSINE}"
+    overrides += " budget=per_worker"
     assert_rates_follow_steps(trained(built(f"{overrides} epochs=20 stop.updates=null launcher.width=1")).commits)
 
 

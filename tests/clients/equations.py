@@ -51,6 +51,6 @@ def expected(method, center, rounds):
             deltas.append(theta - center)
         p = np.take(SIZES, cohort) / np.take(SIZES, cohort).sum()
         equal = np.full(len(p), 1 / len(p))
-        weights = {"fedavg": p, "scaffold": p, "fednova": p @ steps * p / steps, "easgd": ALPHA * len(p) * equal}
-        center, c = center + np.tensordot(weights.get(method, equal), deltas, axes=1), c + change
+        weights = {"fednova": p @ steps * p / steps, "easgd": ALPHA * len(p) * equal}
+        center, c = center + np.tensordot(weights.get(method, p), deltas, axes=1), c + change
     return center

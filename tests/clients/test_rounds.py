@@ -120,7 +120,7 @@ def test_presets_set_sgd_and_weights_unless_the_user_does():
         assert (config.optimizer.name, config.local.name, config.clients.weighting) == (name, "sgd", "samples")
     config = compose(["optimizer=fedavg", "local=adam", "clients.weighting=equal"])
     assert (config.local.name, config.clients.weighting) == ("adam", "equal")
-    assert compose(["optimizer=slowmo"]).clients == {"share": 1, "weighting": "equal", "epochs": None}
+    assert compose(["optimizer=slowmo"]).clients == {"share": 1, "weighting": "auto", "epochs": None}
 
 
 def test_a_run_by_key_is_found_again_by_its_command():
@@ -132,8 +132,7 @@ def test_a_run_by_key_is_found_again_by_its_command():
 @pytest.mark.parametrize(
     ("words", "warning"),
     [
-        ("optimizer=averaging", "shards have 2 to 41 samples, and count the same"),
-        ("optimizer=fedavg fold=median", "clients.weighting=samples has no effect"),
+        ("optimizer=averaging", None),
         ("optimizer=fedavg workers=7", "workers=7 is not used"),
         ("optimizer=fednova clients.share=0.5 clients.weighting=samples", "slower clients do not get shorter windows"),
         ("optimizer=fedavg clients.share=0.5 attack=sign_flip attack.attackers=[11]", None),

@@ -90,6 +90,7 @@ def test_neighbours_pull_nothing_after_a_failure(capsys):
 
 def test_unequal_shards_decide_how_long_a_run_takes(capsys):
     words = ["workers=8", "optimizer=averaging", "dataset.partition=dirichlet", "epochs=2"]
+    words += ["budget=per_worker", "clients.weighting=equal"]
     config = validate(compose([*words, "launcher=sim"]))
     assert workload_from_config(config).steps.tolist() == build(config).budget.steps.tolist()
 

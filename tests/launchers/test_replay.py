@@ -69,7 +69,7 @@ def test_an_order_no_run_can_have_is_refused(tmp_path: Path, optimizer: str, ord
     trace = tmp_path / "trace.csv"
     pd.DataFrame({"worker": order}).to_csv(trace, index=False)
     with pytest.raises(ResultsError, match=said):
-        replayed(tmp_path / "results", trace, f"optimizer={optimizer}")
+        replayed(tmp_path / "results", trace, f"optimizer={optimizer}", "budget=per_worker")
     assert not (tmp_path / "results").exists()
 
 

@@ -34,6 +34,7 @@ IDLE = {
     " optimizer.threshold optimizer.trials",
     "they are hardware, which a method need not use and which may take no time": "cluster.network cluster.server"
     " launcher.servers launcher.exchange",
+    "the default already chooses by the shards, and equal shards have equal weights": "clients.weighting",
     "it only orders a sum": "micro_batch_size",
 }
 #: settings with which a feature is at work and changes no equation

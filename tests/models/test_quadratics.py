@@ -154,6 +154,7 @@ def test_a_run_records_how_far_it_is_and_can_be_replayed(tmp_path: Path, width: 
 def test_budgets_may_differ_and_a_target_ends_training(tmp_path: Path) -> None:
     """With three functions for two workers the first has two, and in an epoch twice as many steps."""
     functions = ["dataset.curvatures=[1,2,3]", "dataset.optima=[0,1,2]", "workers=2", "optimizer=synchronous"]
+    functions += ["budget=per_worker"]
     run = distopt.run([*SIM, *functions, "epochs=10", f"output={tmp_path}", "local.learning_rate=0.1"])
     assert run.commits.groupby("worker")["steps"].sum().tolist() == [20, 10]
     goal = ["stop.metric=suboptimality", "stop.target=1e-6", "steps=1000", "evaluate.every=1"]

@@ -11,6 +11,7 @@ from tests.clients.tools import trained
 # The last worker pulls towards 30, and the others towards 1.
 TASK = """model=quadratics dataset=quadratics dataset.optima=[1,1,1,30] dataset.curvatures=[1,1,1,1] batch_size=1
     local=sgd local.learning_rate=0.03 steps=200 optimizer.window=1 evaluate.points=1 evaluate.replicas=false"""
+TASK += " budget=per_worker"  # so that a worker can finish early
 STATEFUL = ["ace", "iag", "ca2fl", "ringleader", "choco", "d2", "exact_diffusion", "gradient_tracking", "ensemble"]
 STATEFUL += [f"{name} optimizer.forget_after=8" for name in ("ace", "iag", "ringleader")]
 STATEFUL += ["scaffold", "rescaled", "dana", "sgp", "noloco", "agn compression=ef21"]
@@ -32,7 +33,7 @@ def test_exactly_the_rules_that_miss_the_survivors_optimum_warn(name):
     ("words", "expected"),
     [
         ("optimizer=ace launcher.on_worker_loss=replace", False),
-        ("optimizer=ace dataset.partition=dirichlet dataset.alpha=0.1", True),
+        ("optimizer=ace dataset.partition=dirichlet dataset.alpha=0.1", False),
         ("optimizer=ace compression=int8 evaluate.average=ema launcher.on_worker_loss=continue", True),
         ("optimizer=adpsgd launcher.on_worker_loss=continue", True),
     ],

@@ -18,6 +18,7 @@ from tests.optimizers.tools import array, centers, equal, window
 from tests.small import BEALE, SGD
 
 SMALL = ["workers=3", "epochs=2", "model=logistic", "local=sgd", "optimizer.window=4", "evaluate.points=1"]
+SMALL += ["budget=per_worker"]  # so that the last windows end with the budget
 UNEQUAL = "cluster.stragglers.workers=[1]", "cluster.stragglers.factor=2.5"
 NOISY = ["cluster.step.law=exponential"]
 EQUILIBRIUM = ["optimizer.equilibrium=relative", "optimizer.rho=1", "optimizer.tolerance=0.2"]

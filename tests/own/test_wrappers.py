@@ -90,7 +90,6 @@ WITHOUT_NEUTRAL = {
     "replacement": "it acts only after a failure",
     "shrinking": "it acts only after a failure",
     "team": "it changes no rule",
-    "sharing": "it changes no rule",
     "statistics": "it needs a model with batch statistics",
     "sampling": "test_methods.py has its equations",
     "overlap": "it has its equations below",

@@ -56,8 +56,3 @@ def test_every_limit_grows_and_the_name_is_free(budget, larger, tmp_path):
     run = distopt.run(words)
     assert longer_command(run, words) == (larger and f"distopt run {BOOTH} {larger}")
     assert longer_command(run, [f"resume={run.folder}"]) is None
-
-
-def test_the_default_budget_gives_way_to_a_limit_of_the_user():
-    words = ["launcher=sim", "stop.updates=1000"]
-    assert longer_command(distopt.run(words), words) == "distopt run launcher=sim stop.updates=1000 epochs=null"

@@ -38,7 +38,7 @@ def test_every_check_of_a_run_becomes_a_caveat(tmp_path, monkeypatch, label):
     captions = [(tmp_path / name).read_text() for name in ("answer.tex", "answer.md")]
     captions.append(render_best(comparison, "latex", is_timed=True).partition("tabular")[0])
     (standings,) = comparison.rank().workloads
-    voids = label in ("stall", "trace", "end", "unused")
+    voids = label in ("stall", "trace", "end")
     assert ["went wrong" in caption for caption in captions] == [voids] * 3
     assert (label in [finding.kind for finding in standings.objections]) == voids
 
@@ -59,7 +59,7 @@ def test_any_recorded_warning_is_a_caveat_unless_its_setting_lost(tmp_path):
 )
 def test_every_command_has_the_warnings_of_its_runs(command, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setitem(CHECKS, "unused", CHECKS["unused"]._replace(describe=lambda run: "half is unused"))
+    monkeypatch.setitem(CHECKS, "end", CHECKS["end"]._replace(describe=lambda run: "half is unused"))
     ended = run_here(command.split(), ".")
     notes = json.loads(run_here(["compare", "out", "--table", "best", "--format", "json"], ".").stdout)["notes"]
     (caveat,) = [note for note in notes if "half is unused" in note]
@@ -70,11 +70,12 @@ def test_every_command_has_the_warnings_of_its_runs(command, tmp_path, monkeypat
 def test_a_sweep_whose_workers_finish_early_says_so_to_the_reader_of_a_paper(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     shards = "model=logistic workers=6 dataset.partition=dirichlet dataset.alpha=0.05 epochs=3 evaluate.points=2"
+    shards += " budget=per_worker"
     run_here(f"run -m launcher=sim {shards} optimizer=dpsgd,averaging optimizer.window=2 processes=1".split(), ".")
     assert "finished early" in Path("results/answer.tex").read_text()
 
 
 def test_a_sweep_whose_runs_trained_unequal_samples_says_so(tmp_path):
     for name, budget in (("agn", 1), ("adag", 10**6)):
-        write_run(tmp_path, name, facts=folders.info(local_steps=budget))
-    assert read_caveats(tmp_path)["unused"].startswith("ADAG: the run has used only 0 % of its budget")
+        write_run(tmp_path, name, facts=folders.info(worker_steps=[budget] * 4))
+    assert read_caveats(tmp_path)["end"].startswith("ADAG: some workers finished early: the run has used only 0 %")

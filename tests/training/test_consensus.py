@@ -16,7 +16,8 @@ def test_after_a_lost_worker_all_survivors_count():
 
 
 def test_a_complete_graph_has_consensus_until_one_worker_is_left():
-    run = trained(built("optimizer=dpsgd topology=complete local=sgd epochs=1 stop.updates=null evaluate.every=1"))
+    own_steps = "epochs=1 stop.updates=null budget=per_worker"
+    run = trained(built(f"optimizer=dpsgd topology=complete local=sgd {own_steps} evaluate.every=1"))
     distances = run.evals.groupby("update")["consensus_distance"].first().iloc[1:]
     round_sizes = run.commits.groupby("update").size()
     assert round_sizes.nunique() > 3

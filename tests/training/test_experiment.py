@@ -32,11 +32,12 @@ def test_epochs_count_over_all_workers(workers: int) -> None:
 
 
 def test_updates_are_foreseen() -> None:
-    alone = experiment("optimizer=agn", "workers=4", "epochs=10")
+    alone = experiment("optimizer=agn", "workers=4", "epochs=10", "budget=per_worker")
     assert alone.budget.expected_updates == int(np.ceil(alone.budget.steps / alone.budget.window).sum())
     together = experiment("optimizer=easgd", "workers=4", "epochs=10")
     assert together.budget.expected_updates == int(np.ceil(together.budget.steps / together.budget.window).max())
-    whole = experiment("optimizer=backup", "workers=4", "epochs=10", "dataset.partition=dirichlet", "dataset.alpha=0.2")
+    unequal = "dataset.partition=dirichlet", "dataset.alpha=0.2", "budget=per_worker", "clients.weighting=equal"
+    whole = experiment("optimizer=backup", "workers=4", "epochs=10", *unequal)
     assert (
         whole.budget.expected_updates == sorted(whole.budget.windows)[1]
     )  # then 2 of 4 workers are left, and no quorum of 3
@@ -70,8 +71,7 @@ def test_the_sequential_baseline_uses_one_worker_and_says_so() -> None:
 def test_what_distorts_results_is_said() -> None:
     assert warnings_of(experiment("workers=2", "epochs=20")) == []
     uneven = ["workers=4", "epochs=8", "dataset.partition=dirichlet", "dataset.alpha=0.2"]
-    (weights,) = warnings_of(experiment("optimizer=averaging", *uneven))
-    assert "clients.weighting=samples" in weights
+    assert warnings_of(experiment("optimizer=averaging", *uneven)) == []
     assert warnings_of(experiment("optimizer=averaging", "workers=4", "epochs=200")) == []
     assert warnings_of(experiment("optimizer=adag", *uneven)) == []
     assert warnings_of(experiment("workers=2", "batch_size=1000")) == warnings_of(experiment("epochs=0.1")) == []

@@ -179,7 +179,9 @@ def test_a_run_gets_there(tmp_path: Path) -> None:
     rules = ["launcher=sim", "optimizer=averaging", "optimizer.window=1", "workers=2", "local=sgd", "evaluate.points=3"]
     sizes = ["dataset=matrix", "dataset.rows=8", "dataset.columns=6", "dataset.spectrum=[4,2,1]", "batch_size=24"]
     model = ["model=factorisation", "model.rank=2", "model.bias=false", "model.optimum=true", "epochs=null"]
-    run = distopt.run([*rules, *sizes, *model, "local.learning_rate=3", "steps=600", f"output={tmp_path}"])
+    run = distopt.run(
+        [*rules, *sizes, *model, "local.learning_rate=3", "steps=600", "budget=per_worker", f"output={tmp_path}"]
+    )
     first, *_, last = run.evals.to_dict("records")
     assert run.info["optimum"] == pytest.approx(1 / 2 / 48, rel=1e-6)
     assert abs(last["suboptimality"]) < 1e-8 < 1e-3 < first["suboptimality"]

@@ -170,7 +170,9 @@ def test_without_a_budget_a_length_in_updates_is_enough() -> None:
 
 
 def test_a_schedule_may_end_with_a_share_of_the_budget() -> None:
-    composed = compose(["schedule=cosine", "schedule.clock=share", "schedule.length=0.5", "steps=40", "epochs=null"])
+    composed = compose(
+        ["schedule=cosine", "schedule.clock=share", "schedule.length=0.5", "steps=40", "budget=per_worker"]
+    )
     assert Itinerary(building.build(validate(composed)), 0, first_step=10).next().clock == (0.25, 1 / 40, 0.5)
 
 
@@ -187,6 +189,7 @@ def test_seeds_of_other_budgets_have_schedules_of_their_own(tmp_path: Path) -> N
     """Shards of other sizes make other budgets, and so other lengths in updates; these runs do not share programs."""
     settings = ["launcher=sim", "workers=3", "epochs=1", "schedule=cosine", "schedule.clock=updates"]
     settings += ["dataset.partition=dirichlet", "dataset.alpha=0.3", "model=logistic", "evaluate.points=1"]
+    settings += ["budget=per_worker"]
     together = run_together([compose([*settings, f"output={tmp_path}", f"seed={seed}"]) for seed in (0, 1)])
     for run in together:
         updates = run.commits["update"].max()

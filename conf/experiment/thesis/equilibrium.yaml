@@ -10,6 +10,13 @@ defaults:
   - override /launcher: sim
   - override /cluster: homogeneous
 workers: 5
+epochs: 40  # without effect, but part of the published runs' fingerprints
+budget: per_worker  # as published
+cluster:
+  step:
+    seconds: 0.01
+clients:
+  weighting: equal
 optimizer:
   window: 30
   rho: 5.0

@@ -10,6 +10,10 @@ defaults:
   - override /launcher: sim
   - override /cluster: homogeneous
 workers: 40
+epochs: 40  # without effect, but part of the published runs' fingerprints
+budget: per_worker  # as published
+clients:
+  weighting: equal
 optimizer:
   window: 1
   rho: 5.0
@@ -20,6 +24,8 @@ local:
 model:
   start: [90.0, 90.0]
 cluster:
+  step:
+    seconds: 0.01
   network:  # a message takes as long as a step, so that exchanges overlap
     up: {latency_s: 0.01}
     down: {latency_s: 0.01}

@@ -8,6 +8,9 @@ defaults:
   - override /launcher: sim
   - override /cluster: thesis
 workers: 20
+budget: per_worker  # as published
+clients:
+  weighting: equal
 batch_size: 128
 epochs: 40
 dataset:

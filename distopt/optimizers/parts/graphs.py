@@ -21,8 +21,8 @@ def averaging(topology: Topology, present: Sequence[int]) -> str | None:
     if len(present) == topology.workers:
         return f"{found}; set topology=ring, or optimizer=sgp"
     return (
-        f"{found} once only {len(present)} of {topology.workers} workers have windows left; give all as many windows "
-        "(epochs=null and stop.updates), or set topology=ring, or optimizer=sgp"
+        f"{found} once only {len(present)} of {topology.workers} workers have windows left; set budget=shared, "
+        "or topology=ring, or optimizer=sgp"
     )
 
 

@@ -84,7 +84,7 @@ def _observe_spans(
 
 def _predict_round(configuration: Configuration, links: Links, span: Span, folder: Path) -> float:
     step_s = (span.commits["compute_s"] / span.commits["steps"]).median()
-    overrides = f"{PROBLEM} {configuration.overrides} {configuration.simulated} epochs=null steps=400".split()
+    overrides = f"{PROBLEM} {configuration.overrides} {configuration.simulated} steps=400 budget=per_worker".split()
     overrides += [f"cluster.step.seconds={step_s:.6f}", *links.list_overrides()]
     done = distopt("predict", *overrides, "--format", "json", cwd=folder)
     if done.returncode:

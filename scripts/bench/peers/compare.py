@@ -59,7 +59,7 @@ def overrides(work: Work) -> list[str]:
     """Return the settings of `distopt run` for a row."""
     words = [f"model={work.model}", f"optimizer={work.optimizer}", f"optimizer.window={work.window}"]
     words += [f"workers={work.workers}", "epochs=null", f"steps={work.steps}", f"batch_size={shared.BATCH}"]
-    words += ["evaluate.points=1", f"evaluate.samples={shared.VALIDATION}"]
+    words += ["budget=per_worker", "evaluate.points=1", f"evaluate.samples={shared.VALIDATION}"]
     if work.model == "gpt":
         share = shared.VALIDATION / (shared.TRAIN + shared.VALIDATION)
         words += ["dataset=text", "dataset.file=gpt.txt", f"dataset.validation_fraction={share}"]

@@ -73,6 +73,7 @@ def test_fragments_are_added_up_each_for_itself(tmp_path: Path) -> None:
 @pytest.mark.ray
 def test_three_workers_with_unequal_budgets_repeat_their_bits_and_come_close_to_a_server(tmp_path: Path) -> None:
     task = ["workers=3", *TASK, "optimizer=averaging", "dataset.partition=dirichlet", "dataset.alpha=1"]
+    task += ["budget=per_worker", "clients.weighting=equal"]
     first, second = (distopt.run([*TOGETHER, *task, f"output={tmp_path / name}"]) for name in "ab")
     ends = first.commits.groupby("worker")["sequence"].max()
     assert ends.nunique() > 1, "budgets are to differ"

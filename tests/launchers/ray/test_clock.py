@@ -71,7 +71,7 @@ def test_nothing_compiles_on_the_clock(tmp_path, compilations, method):
 @pytest.mark.parametrize("method", ["optimizer=sgp optimizer.overlap=1", "optimizer=adpsgd"])
 def test_gossip_across_nodes_compiles_nothing_on_the_clock(tmp_path, monkeypatch, compilations, method):
     spread_actors(monkeypatch, 0, 1)
-    unequal = "workers=4 topology=complete steps=null epochs=3 dataset.partition=dirichlet"
+    unequal = "workers=4 topology=complete steps=null epochs=3 dataset.partition=dirichlet budget=per_worker"
     assert distopt.run(f"{TASK} {unequal} {method} output={tmp_path}").status == "done"
     assert not compilations, "\n".join(map(str, compilations))
 

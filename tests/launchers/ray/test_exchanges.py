@@ -16,6 +16,7 @@ from distopt.training.server.messages import Delivery
 from tests.launchers.ray.local import read_report, start_controller
 
 TASK = ("launcher=ray", "model=logistic", "workers=4", "epochs=4", "optimizer.window=1", "batch_size=32")
+TASK += ("budget=per_worker",)  # so that the steps of each worker are known
 
 
 class Served:

@@ -36,6 +36,7 @@ TASK = "workers=4 model=logistic epochs=null steps=24 optimizer.window=2 evaluat
 SINGLE = "launcher=ray launcher.workers_per_actor=1 launcher.cpus_per_actor=0.5"
 PAIRS = "launcher=ray launcher.workers_per_actor=2"
 UNEQUAL = "steps=null epochs=2 dataset.partition=dirichlet"
+UNEQUAL += " budget=per_worker"  # so that workers end in different rounds
 CHAOS = "launcher.chaos={seed:1,request:0.05,reply:0.05,late:0.05,twice:0.05}"
 PATIENCE_S = 60
 

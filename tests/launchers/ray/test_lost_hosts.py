@@ -27,6 +27,7 @@ from tests.marks import needs_linux
 pytestmark = pytest.mark.threads
 
 TASK = "model=booth dataset=none workers=2 steps=16 optimizer.window=2 evaluate.every=3"
+TASK += " budget=per_worker"  # so that the steps of each worker are known
 REPLACE = "launcher.workers_per_actor=1 launcher.on_worker_loss=replace"
 
 

@@ -25,6 +25,7 @@ TASK = ["workers=4", "epochs=4", "evaluate.points=4", "model=logistic", "optimiz
 PAIRS = ["launcher=ray", "launcher.workers_per_actor=2"]
 SINGLE = ["launcher=ray", "launcher.workers_per_actor=1", "launcher.cpus_per_actor=0.5"]
 LONG = [*SINGLE, "workers=4", "name=run", "batch_size=8", "optimizer.window=4", "epochs=40", "evaluate.points=8"]
+LONG += ["budget=per_worker"]  # so that the steps of each worker are known
 ENDLESS = [*LONG, "epochs=null", "stop.seconds=200", "evaluate.every=20"]
 CHAOS = "launcher.chaos={seed:1,request:0.03,reply:0.03,late:0.03,twice:0.03}"
 ROUNDS, MEETINGS = "optimizer=dpsgd", "optimizer=adpsgd"
@@ -177,7 +178,7 @@ def test_a_lost_worker_fails_the_run_and_all_others_end_in_one_round(tmp_path: P
         ((ROUNDS, "stop.seconds=1"), "stopped"),
         ((ROUNDS, "stop.accuracy=0.6", "evaluate.every=5"), "stopped"),
         ((MEETINGS, "stop.accuracy=0.6", "evaluate.every=20"), "stopped"),
-        ((ROUNDS, "dataset.partition=dirichlet"), "done"),
+        ((ROUNDS, "dataset.partition=dirichlet", "budget=per_worker"), "done"),
     ],
 )
 def test_training_ends_for_all_at_once(tmp_path: Path, settings: Sequence[str], status: str) -> None:

@@ -16,6 +16,7 @@ from tests.marks import repetition
 pytestmark = pytest.mark.ray
 
 TASK = ["model.hidden=[64]", "batch_size=64", "optimizer.window=40", "evaluate.every=100", "epochs=null"]
+TASK += ["budget=per_worker"]  # so that the steps of each worker are known
 TRAIN = ["run", "launcher=ray", "name=run", *TASK, "checkpoint.every=10", hold_back(rounds=150)]
 STREAMING = "fragments.count=2 fragments.overlap=2 fragments.blend=0.5 compression=int8"
 CHAOS = "launcher.chaos={seed:1,request:0.01,reply:0.01,late:0.01,twice:0.01}"

@@ -33,8 +33,10 @@ from tests.launchers.records import assert_complete
 from tests.marks import threads
 
 TASK = ("launcher=ray", "model=booth", "dataset=none", "local=sgd", "workers=5", "steps=20", "optimizer.window=1")
+TASK += ("budget=per_worker",)  # so that the steps of each worker are known
 COMMITS = 20  # of each worker
 RUN = ("launcher=ray", "workers=4", "epochs=12", "model=logistic", "optimizer.window=5", "optimizer.period=3")
+RUN += ("budget=per_worker",)  # so that the steps of each worker are known
 
 
 class Local:

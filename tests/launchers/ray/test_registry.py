@@ -17,6 +17,7 @@ from distopt.training.server.messages import Delivery
 from tests.launchers.ray.local import read_report, start_controller
 
 TASK = ("launcher=ray", "model=booth", "dataset=none", "local=sgd", "workers=4", "steps=40", "optimizer.window=1")
+TASK += ("budget=per_worker",)  # so that the steps of each worker are known
 
 
 class Registered:

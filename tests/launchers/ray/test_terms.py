@@ -122,7 +122,7 @@ def test_what_waits_is_not_applied_where_the_recorded_run_diverged(tmp_path: Pat
 )
 def test_real_processes_are_repeated_bit_by_bit(tmp_path: Path, settings: list[str]) -> None:
     real = ["launcher=ray", "launcher.workers_per_actor=2", "workers=4", "epochs=6", "evaluate.points=2"]
-    run = distopt.run([*real, *settings, f"output={tmp_path}"])
+    run = distopt.run([*real, "budget=per_worker", *settings, f"output={tmp_path}"])
     assert run.status == ("stopped" if run.optimizer == "fedbuff" else "done"), run.info["reason"]
     assert_accounts(run)
     if run.optimizer == "fedbuff":

@@ -11,6 +11,7 @@ from tests.launchers.records import assert_complete, assert_same
 pytestmark = pytest.mark.ray
 
 SMALL = ["workers=3", "epochs=6", "model=logistic", "local=sgd", "optimizer.window=4", "evaluate.points=1"]
+SMALL += ["budget=per_worker"]  # so that the steps of each worker are known
 REPEATED = ["worker", "staleness", "update", "steps", "loss", "commit_norm", "distance", "sequence"]
 
 

@@ -20,7 +20,7 @@ from distopt.schema.choices import descriptions, read_default_choices, read_defa
 from distopt.schema.simulated import is_simulated
 from distopt.settings import changed, flat
 
-UNREPEATED = {*PLACE, environment.KEY}  # they describe one run's folder
+UNREPEATED = {*PLACE, environment.KEY, "release"}  # they describe one run and its folder
 _PLAIN_TEXT = re.compile(r"[\w./:-]+", re.ASCII)
 
 

@@ -29,7 +29,7 @@ from distopt.runner.contents import hash_built
 from distopt.runner.extension import copy_beginning, count_margin, find_last_stable_clock
 from distopt.runner.resume import Cut
 from distopt.runner.trackers import Tracking
-from distopt.runs import checkpoints, code, trust
+from distopt.runs import checkpoints, code, environment, trust
 from distopt.runs.checkpoint_plan import plan_checkpoints
 from distopt.runs.provenance import code_of, list_distributions, peak_memory, provenance
 from distopt.runs.recorder import Recorder, list_nonfinite, make_folder
@@ -74,7 +74,7 @@ class ActiveRun:
         self._margin, self._nears_end = count_margin(experiment.budget), not self._asks_for_checkpoints
         self._last_stable_clock = math.inf if self._nears_end else find_last_stable_clock(experiment)
         self._schedule = ScheduleWatch(experiment)
-        self._info = _info(experiment, clock) | (cut.info if cut else {})
+        self._info = self._conceal(_info(experiment, clock)) | (cut.info if cut else {})
         with optional("no count of a local step's operations", self.warn):
             self._info["step_flops"] = count_gradients(experiment) * step_flops(experiment)
         with optional("no loss of a constant prediction", self.warn):
@@ -89,10 +89,14 @@ class ActiveRun:
 
     def warn(self, warning: str) -> None:
         """Keep a warning for `run.json` and show it, unless an earlier run has."""
+        warning = self._conceal(warning)
         self._info["warnings"].append(warning)
         if warning not in self._said:
             self._said.add(warning)
             self._print(f"warning: {warning}", "yellow")
+
+    def _conceal(self, value: Any) -> Any:
+        return environment.conceal_messages(value, self.experiment.config)
 
     def _print(self, line: str, style: str | None = None) -> None:
         with suppress(OSError):  # the output may be a file on a full disk
@@ -140,7 +144,7 @@ class ActiveRun:
                 self.warn(f"{plugins.short(name)}: the run's folder gets no copy of it ({why}); {way}")
 
     def _undo(self, reason: str | None, **notes: Any) -> None:
-        lost = retry_write(partial(self._recorder.undo, reason, **notes))
+        lost = retry_write(partial(self._recorder.undo, self._conceal(reason), **notes))
         self._tracking.undo(lost["update"])
         words = "resumes after update {update}; {lost_updates} later updates ({lost_commits} commits) are undone"
         self._print(f"{f'{reason}: ' if reason else ''}{words.format(**lost)}")
@@ -203,7 +207,9 @@ class ActiveRun:
             center, whole = center and with_state(self.experiment, center), True
         if spoilt := list_nonfinite(center or {}):
             self.warn(f"model.npz is not saved: the final {rules.evaluated_words} is not finite in {listed(spoilt, 3)}")
-        told = outcome._replace(center=center, details=details | {"saves_state": whole})
+        told = outcome._replace(
+            reason=self._conceal(outcome.reason), center=center, details=details | {"saves_state": whole}
+        )
         finished = self._record_end(told, seconds)
         self._remove_automatic_checkpoints(finished.status)
         recorded = len(self._info["warnings"])
@@ -291,6 +297,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "fingerprint": configuration.fingerprint(experiment.config),
         "workload": configuration.workload(experiment.config),
         "contents": hash_built(experiment.config, data),
+        environment.HASHES: environment.hash_values(experiment.config),
         "teacher": _teacher(experiment),
         "code": code_of(experiment.config),
         "seed": experiment.seed,

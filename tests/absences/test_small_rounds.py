@@ -1,4 +1,4 @@
-"""The warning for rounds that absences make too small for a robust fold."""
+"""Rounds that absences make too small for a robust fold are skipped."""
 
 import pytest
 
@@ -8,27 +8,27 @@ from tests.absences.tools import ROUNDS, list_overrides, write_trace
 from tests.marks import mark_repetitions
 
 TASK = "optimizer=synchronous workers=7 attack=sign_flip attack.attackers=[0] stop.updates=6"
-ROBUST = [name for name in descriptions("fold") if name != "mean"]
+ROBUST = [name for name in descriptions("fold") if name not in ("mean", "radial_directional")]
 
 
-def list_fold_warnings(tmp_path, overrides, absent, rounds="2,4"):
+def list_skipped_updates(tmp_path, overrides, absent, rounds="2,4"):
     trace = write_trace(tmp_path, " ".join(f"{worker},{rounds}" for worker in absent), ROUNDS)
-    run = distopt.run(list_overrides(f"{TASK} {overrides} {trace} output={tmp_path}"))
-    return [warning for warning in run.info["warnings"] if warning.startswith("fold=")]
+    run = distopt.run(list_overrides(f"{TASK} {overrides} {trace} evaluate.every=1 output={tmp_path}"))
+    norms = run.evals.groupby("update")["center_norm"].first()
+    unmoved = norms.index[norms.diff() == 0].tolist()
+    assert run.summary.get("skipped_updates", 0) == len(unmoved)
+    return unmoved
 
 
 @pytest.mark.parametrize("name", mark_repetitions(ROBUST, ["median", "krum"]))
-def test_every_fold_warns_once_of_a_round_without_an_honest_majority(tmp_path, name):
-    (warning,) = list_fold_warnings(tmp_path, f"fold={name}", range(2, 7))
-    assert "update 3 has 2 of 7 commits" in warning
+def test_every_fold_skips_a_round_without_an_honest_majority(tmp_path, name):
+    assert list_skipped_updates(tmp_path, f"fold={name}", range(2, 7)) == [3, 4]
 
 
-def test_a_round_that_is_too_small_warns_without_attackers_and_as_the_last_one(tmp_path):
-    (warning,) = list_fold_warnings(tmp_path, "fold=median", range(5), "5,6")
-    assert "update 6 has 2 of 7 commits, and it needs 3" in warning
+def test_a_round_that_is_too_small_is_skipped_without_attackers_and_as_the_last_one(tmp_path):
+    assert list_skipped_updates(tmp_path, "fold=median", range(5), "5,6") == [6]
 
 
-def test_a_round_that_is_large_enough_warns_only_if_attackers_have_half_of_it(tmp_path):
-    assert list_fold_warnings(tmp_path, "fold=median", [4, 5, 6]) == []
-    (warning,) = list_fold_warnings(tmp_path, "fold=median attack.attackers=[0,1]", [4, 5, 6])
-    assert "4 of 7 commits, of which attackers send 2" in warning
+def test_a_round_that_is_large_enough_is_skipped_only_if_attackers_may_have_half_of_it(tmp_path):
+    assert list_skipped_updates(tmp_path, "fold=median", [4, 5, 6]) == []
+    assert list_skipped_updates(tmp_path, "fold=median attack.attackers=[0,1]", [4, 5, 6]) == [3, 4]

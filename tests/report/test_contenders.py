@@ -42,6 +42,13 @@ def test_a_sweep_and_a_tuning_have_the_same_contenders(tmp_path):
     assert read_group(tmp_path).rivals == [contender.label for contender in tuned]
 
 
+def test_a_federated_method_is_ranked_against_one_with_another_default_weighting(tmp_path):
+    write_run(tmp_path, "fedavg", clients={"weighting": "samples"})
+    write_run(tmp_path, "averaging", clients={"weighting": "auto"})
+    (standings,) = compare_runs(gather([tmp_path])).rank().workloads
+    assert sorted(place.name for place in standings.ranked) == ["averaging", "fedavg"]
+
+
 def test_rows_name_their_inner_optimizer_where_they_differ_in_it(tmp_path):
     write_run(tmp_path, "fedavg", local={"name": "sgd", "learning_rate": 0.1})
     write_run(tmp_path, "fedprox", local={"name": "sgd", "learning_rate": 0.1})

@@ -4,6 +4,7 @@ import numpy as np
 import pytest
 
 import distopt
+from distopt.cli import main
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.schema.choices import descriptions, read_family
@@ -145,3 +146,9 @@ def test_real_workers_evaluate_their_last_center_on_the_whole_validation_set(tra
     updates = run.evals[run.evals["split"] == "validation"]["update"]
     assert updates.tolist() == [*range(run.summary["updates"] + 1)]
     assert run.summary["validation_accuracy_final"] == pytest.approx(measure_accuracy(run))
+
+
+def test_a_run_names_its_attackers_before_it_starts_and_does_not_warn_of_them(tmp_path, capsys):
+    words = f"run {TASK} optimizer=synchronous steps=2 attack=noise attack.attackers=[1,3] output={tmp_path}"
+    assert main(words.split()) == 0
+    assert "attack=noise: 2 of 4 workers attack (1, 3)" in capsys.readouterr().err.splitlines()

@@ -26,7 +26,9 @@ def built(*words):
     return build(validate(compose(words)))
 
 
-@pytest.mark.parametrize("budget", ["steps=20", "steps=500", "epochs=1", "epochs=null stop.seconds=5"])
+@pytest.mark.parametrize(
+    "budget", ["steps=20", "steps=500", "epochs=1", "epochs=null stop.seconds=5 cluster.step.seconds=0.01"]
+)
 def test_evaluations_take_at_most_a_fifth_and_all_optimizers_get_the_same_samples(budget):
     server, gossip = (built(*LARGE, *budget.split(), f"optimizer={name}") for name in ("adag", "dpsgd"))
     steps = 2000 if "seconds" in budget else server.budget.steps.sum()
@@ -48,8 +50,9 @@ def test_a_bounded_run_says_so_and_evaluates_as_planned(monkeypatch, tmp_path):
     run, plan = distopt.run(words), built(*words).evaluation_bounds
     accuracies = run.evals.query("split == 'validation'")["accuracy"]
     assert len(accuracies) == plan.points + 1
-    assert (accuracies * plan.validation).round(4).mod(1).eq(0).all()
-    assert any(f"{plan.validation} of 359 validation samples" in warning for warning in run.info["warnings"])
+    assert (accuracies * ([plan.validation] * plan.points + [359])).round(4).mod(1).eq(0).all()
+    (note,) = evaluation_budget.describe_bounds(built(*words))
+    assert f"{plan.validation} validation and {plan.train} training samples are evaluated" in note
 
 
 @pytest.mark.parametrize("launcher", ["sim", "ray"])

@@ -14,6 +14,7 @@ from distopt.settings import TUNED
 Settings = Mapping[str, str]
 OPTIMIZER = "optimizer.name"
 LEARNING_RATE = "local.learning_rate"
+WEIGHTING = "clients.weighting"  # part of a method, since federated ones bring their own
 CODE = "code"  # the version of distopt and of the user's files, where a comparison has several
 RELEASE = "release"  # of distopt; it is text, although it looks like a number
 #: the groups that make up a method. An attack belongs to the workload: no sweep is won by choosing none.
@@ -35,7 +36,7 @@ def label_contenders(contenders: Sequence[Overrides]) -> list[Label]:
 
 def is_method_setting(key: str) -> bool:
     """Return whether a setting belongs to the method, and not to the workload."""
-    return key in (CODE, RELEASE) or key.partition(".")[0] in METHOD_GROUPS
+    return key in (CODE, RELEASE, WEIGHTING) or key.partition(".")[0] in METHOD_GROUPS
 
 
 def name_contenders(configurations: Sequence[Settings]) -> list[Label]:

@@ -236,6 +236,8 @@ def _count(faulty: Faulty, attackers: int, most: Callable[[int], int]) -> Callab
     """Return f as a function of q: updates are smaller once workers are lost or commits refused."""
     if faulty == AUTO:
         return lambda q: min(max(1, q // 4, attackers), most(q))
+    if isinstance(faulty, str):
+        raise ValueError(f"fold.faulty={faulty} must be a whole number >= 0, {AUTO} or null")
     require_whole("fold.faulty", faulty, optional=True, least=0)
     return lambda q: min(faulty if isinstance(faulty, int) else max(1, q // 4), most(q))
 

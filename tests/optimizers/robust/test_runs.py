@@ -30,11 +30,10 @@ def assert_equal(a: Run, b: Run) -> None:
     assert_same(a.commits, b.commits, ["worker", "update", "attacker", "fold_distance", "commit_norm"])
 
 
-def test_virtual_time_gives_the_same_with_both_engines_and_in_a_replay(tmp_path: Path, capsys) -> None:
+def test_virtual_time_gives_the_same_with_both_engines_and_in_a_replay(tmp_path: Path) -> None:
     one, many = (run(tmp_path, *LIARS, "launcher=sim", f"launcher.width={width}") for width in (1, 16))
     assert one.commits["attacker"].tolist() == [1, 0, 0, 0, 0] * (len(one.commits) // 5)
     assert one.info["attackers"] == [0]
-    assert "attack=noise: 1 of 5 workers attack (0)" in capsys.readouterr().err
     for name, array in center(one).items():
         np.testing.assert_allclose(array, center(many)[name], atol=1e-5)
     assert_equal(one, run(tmp_path, *LIARS, "launcher=replay", f"launcher.trace={one.folder}"))

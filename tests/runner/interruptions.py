@@ -5,6 +5,19 @@ from pathlib import Path
 
 from distopt.runs import checkpoints
 from distopt.runs.results import Run
+from distopt.system.signals import Interrupt
+
+
+class After(Interrupt):
+    """A request to stop that comes once the launcher has asked so often."""
+
+    def __init__(self, questions):
+        super().__init__(listens=False)
+        self.left = questions
+
+    def __call__(self):
+        self.left -= 1
+        return self.left < 0
 
 
 def cut(finished: Run, rows: int = 45, keep: int = 2) -> Path:

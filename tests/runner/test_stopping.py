@@ -11,28 +11,15 @@ import distopt
 from distopt.config import compose
 from distopt.runner.run import run_together
 from distopt.runs import results
-from distopt.system.signals import Interrupt
 from distopt.training.evaluation.evaluator import Evaluator
 from scripts.tools.processes import Launched
 from tests.marks import repetition
-from tests.runner.interruptions import assert_equal, last_checkpoint
+from tests.runner.interruptions import After, assert_equal, last_checkpoint
 
 pytestmark = pytest.mark.vectorized
 
 BOOTH = ["model=booth", "dataset=none", "local=sgd", "local.learning_rate=0.001", "model.noise=1"]
 RARELY = ["checkpoint.seconds=3600", "evaluate.points=1"]
-
-
-class After(Interrupt):
-    """A request to stop that comes once the launcher has asked so often."""
-
-    def __init__(self, questions):
-        super().__init__(listens=False)
-        self.left = questions
-
-    def __call__(self):
-        self.left -= 1
-        return self.left < 0
 
 
 @pytest.mark.parametrize("more", ["workers=8", "launcher.width=1", "optimizer=fedbuff", "optimizer=backup"])

@@ -127,7 +127,7 @@ class Driver:
                     self._request_checkpoint()
                     yield from self._collect_news()  # a single server has it at once
             yield from self._collect_last_news()
-            if self._failure and self._checkpoint_plan.is_on and not self._faults.continues_without_workers:
+            if self._needs_last_checkpoint:
                 yield from self._take_last_checkpoint()
         except Lost as error:
             return self._handle_server_loss(error)  # this is the cause, whatever failures workers reported
@@ -159,8 +159,14 @@ class Driver:
             if then:
                 self._mode.first_server.request_stop(then)
 
+    @property
+    def _needs_last_checkpoint(self) -> bool:
+        """Whether a worker or the machine has failed. After `continue`, the lost workers would never return."""
+        has_failed = self._failure or (self._servers_stop and self._servers_stop.is_by_machine)
+        return bool(has_failed) and self._checkpoint_plan.is_on and not self._faults.continues_without_workers
+
     def _take_last_checkpoint(self) -> Generator[News, None, None]:
-        """Save what a worker's failure has left."""
+        """Save what a failure has left."""
         self._mode.wait_for(self._mode.first_server.take_last_checkpoint.submit())
         yield from self._collect_news()
 

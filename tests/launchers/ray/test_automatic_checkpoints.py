@@ -1,5 +1,6 @@
 """With the default settings a real run continues after a stop or a loss, in every exchange mode."""
 
+import threading
 import time
 
 import numpy as np
@@ -12,6 +13,8 @@ from distopt.launchers.ray.actors import ActorPool
 from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.client import Client
 from distopt.launchers.ray.driver import Driver
+from distopt.launchers.ray.modes.allreduce.backend import Coordinator
+from distopt.launchers.ray.modes.allreduce.replicated_rule import ReplicatedRule
 from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.launchers.ray.worker_loop import WorkerLoop
 from distopt.runner.run import run_together
@@ -21,7 +24,7 @@ from distopt.system.files.scratch import NoRoom
 from distopt.system.signals import Interrupt
 from distopt.training.worker.state import LocalState, WorkerState
 from tests.launchers.ray.recovery import last_checkpoint
-from tests.launchers.ray.thread_group import replace_group
+from tests.launchers.ray.thread_group import LIMIT_S, replace_group
 from tests.launchers.ray.thread_nodes import spread_actors
 from tests.launchers.ray.threads import command
 
@@ -132,6 +135,28 @@ def test_a_run_that_has_lost_a_worker_continues(mode, tmp_path, monkeypatch):
     failed = scene.play(kill_worker)
     assert failed.status == "failed"
     assert "workers" in failed.info["reason"]
+    scene.assert_continues(failed)
+
+
+def test_a_collective_that_fails_after_its_update_was_planned_leaves_the_update_before(tmp_path, monkeypatch):
+    scene = Scene("allreduce", tmp_path, monkeypatch)
+    combine, plan_update, is_planned = ReplicatedRule.combine_messages, Coordinator._plan_update, threading.Event()
+
+    def note_plan(coordinator, applied):
+        plan_update(coordinator, applied)
+        if applied.version == 12:
+            is_planned.set()
+
+    def fail_in_round_12(rule, message, number, counts):
+        if number == 12 and is_planned.wait(LIMIT_S):
+            raise ValueError("connection reset")
+        return combine(rule, message, number, counts=counts)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Coordinator, "_plan_update", note_plan)
+        patch.setattr(ReplicatedRule, "combine_messages", fail_in_round_12)
+        failed = distopt.run(scene.words)
+    assert (failed.status, last_checkpoint(failed.folder)) == ("failed", 11)
     scene.assert_continues(failed)
 
 

@@ -10,10 +10,13 @@ import pandas as pd
 import pytest
 
 import distopt
+from distopt.config import compose
 from distopt.errors import ConfigError
+from distopt.runner.run import run_together
 from distopt.runs import checkpoints, results, trust
 from scripts.tools.network import Network, unavailable
 from scripts.tools.processes import Launched
+from tests.runner.interruptions import After
 from tests.stand_in_gpus import StandIns
 
 WHY = unavailable()
@@ -131,6 +134,20 @@ def test_runs_resume_from_their_checkpoints_after_a_killed_driver_and_a_lost_nod
         assert run.info["resumed"][0]["update"] > 0
         assert run.commits["update"].tolist() == [*range(1, len(run.commits) + 1)]
         assert (run.folder / "model.npz").is_file()
+
+
+@on_two_hosts
+def test_runs_that_were_stopped_together_resume_together_on_the_nodes(network, home):
+    words = [*SMALL, "launcher.width=16", "model=logistic", "optimizer=agn", "steps=200", f"output={home / 'groups'}"]
+    stopped = run_together([compose([*words, f"seed={seed}"]) for seed in range(4)], interrupt=After(100))
+    with driver(network, home, "run", "-m", *words, "seed=range(4)", "gpus_per_trial=0") as launched:
+        assert launched.end() == 0, launched.output
+    assert len(runs_in(home / "groups")) == 4
+    for cut in stopped:
+        run = results.load(cut.folder)
+        assert (run.status, run.info["trained_together"], run.info["seed"]) == ("done", 2, cut.info["seed"])
+        assert [entry["update"] for entry in run.info["resumed"]] == [cut.summary["updates"]]
+        assert not checkpoints.exists(run.folder)
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@
 # language model and a CNN, which take minutes per run.
 #   distopt run -m experiment=attackers
 #   distopt run -m experiment=attackers attack=alie
-#   distopt run -m experiment=attackers fold=mean,median model=gpt dataset=pydoc epochs=null tokens=2000000
+#   distopt run -m experiment=attackers fold=mean,median model=gpt dataset=pydoc tokens=2000000
 #   distopt run -m experiment=attackers fold=mean,median model=cnn dataset=mnist_or_fashion epochs=2
 defaults:
   - override /optimizer: synchronous

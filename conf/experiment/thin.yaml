@@ -4,7 +4,7 @@
 # is for a language model, and takes minutes per run.
 #   distopt run -m experiment=thin seed=0,1,2
 #   distopt run -m experiment=thin seed=0,1,2 optimizer=synchronous '~optimizer.learning_rate' '~optimizer.momentum' compression=none,topk,ef21,ef21_sgdm
-#   distopt run -m experiment=thin seed=0,1,2 model=gpt dataset=pydoc local=adamw epochs=null tokens=1000000
+#   distopt run -m experiment=thin seed=0,1,2 model=gpt dataset=pydoc local=adamw tokens=1000000
 defaults:
   - override /optimizer: diloco
   - override /compression: sparse_loco

@@ -34,7 +34,7 @@ def test_every_field_is_a_packaged_setting_or_a_group():
 
 @pytest.mark.parametrize("key", ["micro_batch_size", "fragments", "adapter", "clients", "fold", "checkpoint"])
 def test_a_run_without_a_later_setting_gets_it_and_keeps_its_fingerprint(key):
-    now = validate(compose("launcher=sim clients.weighting=equal"))
+    now = validate(compose("launcher=sim clients.weighting=equal checkpoint.seconds=null"))
     stored = {name: value for name, value in now.items() if name != key}
     assert completed(stored) == now
     assert fingerprint(stored) == fingerprint(now)

@@ -283,6 +283,7 @@ def test_a_checkpoint_without_scratch_space_is_skipped(tmp_path, monkeypatch, se
 
     replace_group(monkeypatch, workers=2)
     monkeypatch.setattr(place, refuse)
+    monkeypatch.setattr("distopt.launchers.ray.control.local_state.SMALL_BYTES", 0)  # small states stay in memory
     words = f"{TASK} {settings} local=adam steps=40 checkpoint.every=15 launcher.chaos={{latency:0.03}}"
     run = distopt.run(words, output=tmp_path)
     assert (run.status, run.commits["update"].max()) == ("done", 40)

@@ -69,7 +69,7 @@ def conceal_config(config: Mapping[str, Any]) -> dict[str, Any]:
 
 def conceal_messages(value: Any, config: Mapping[str, Any], expressions: Mapping[str, Any] | None = None) -> Any:
     """Return nested containers whose sentences have expressions, by default a configuration's, for its values."""
-    replacements = {}
+    replacements: dict[str, str] = {}
     for key, expression in (read_expressions(config) if expressions is None else expressions).items():
         replacements |= dict.fromkeys(_list_texts(_select(config, key)), str(expression))
     if not replacements:

@@ -18,10 +18,11 @@ from distopt.search.study.marks import compute_marks, describe_change
 from distopt.search.tune import plan_study
 
 STORED = Path(__file__).with_name("searches")
+FORMER_DEFAULTS = "budget=per_worker clients.weighting=equal cluster.step.seconds=0.01"
 #: made the stored tunings
 TUNE = (
     "tune launcher=sim model=booth dataset=none local.learning_rate=0.01 epochs=null workers=1 steps=20 optimizer=agn "
-    "trials=2 seeds=1 final_seeds=1 output=tuning"
+    f"trials=2 seeds=1 final_seeds=1 output=tuning {FORMER_DEFAULTS}"
 )
 
 
@@ -81,7 +82,9 @@ def test_a_study_still_gives_advice(stored, capsys, told):
 
 
 def test_any_code_keeps_a_workload_that_0_11_finished(tmp_path):
-    workloads = {"booth": "launcher=sim model=booth dataset=none workers=2 steps=10 target=9"}
+    workloads = {
+        "booth": f"launcher=sim model=booth dataset=none workers=2 steps=10 target=9 epochs=40 {FORMER_DEFAULTS}"
+    }
     study = {"optimizers": ["adag optimizer.window=2,4", "diloco local=sgd"], "workloads": workloads}
     (path := tmp_path / "study.yaml").write_text(json.dumps(study))
     marks = compute_marks(plan_study(str(path), [f"output={tmp_path}"], None).workload("booth"))

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import nullcontext
+from contextlib import ExitStack, nullcontext
 from functools import lru_cache, partial
 from math import ceil, gcd
 from pathlib import Path
@@ -353,13 +353,14 @@ def sweep(
     compares: bool = False,
 ) -> list[End]:
     """Carry out a `Sweep` on this machine or on a cluster; raises DistoptError if that cannot make the runs."""
-    for _, config in configs[:1]:
-        open_output(config.output)
-    make_sweep = partial(Sweep, console, ended, compares=compares)
-    if resources.address is None:
-        return make_sweep(processes=resources.processes).run(configs)
-    with Executor(resources, console, [config for _, config in configs]) as executor:
-        return make_sweep(processes=executor.slots, executor=executor).run(configs)
+    with ExitStack() as stack:
+        executor, processes = None, resources.processes
+        if resources.address is not None:
+            executor = stack.enter_context(Executor(resources, console, [config for _, config in configs]))
+            processes = executor.slots
+        for _, config in configs[:1]:
+            open_output(config.output)
+        return Sweep(console, ended, compares=compares, processes=processes, executor=executor).run(configs)
 
 
 def _count_processes(pending: Sequence[Job]) -> int:

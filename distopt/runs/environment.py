@@ -22,8 +22,8 @@ from distopt.system.files.untrusted import reason
 
 KEY, RESOLVER = "from_environment", "oc.env:"
 HASHES = "environment"  # the entry of `run.json` that has `hash_values`
-#: settings that name a folder or a column of the results, which show these names anyway
-PUBLIC = ("name", "metric", "stop.metric", "evaluate.maximize", "evaluate.minimize")
+#: settings that name a folder, a column or a host, which the results show anyway
+PUBLIC = ("name", "launcher.address", "metric", "stop.metric", "evaluate.maximize", "evaluate.minimize")
 NO_TEXT = ("arrays", "pictures")  # entries of a page
 _UNSET = re.compile(r"Environment variable '(.+?)' not found")
 

@@ -8,8 +8,10 @@ import pytest
 
 import distopt
 from distopt.cli import main
+from distopt.config import compose, validate
 from distopt.errors import ConfigError, ResultsError
 from distopt.runs import checkpoints
+from distopt.runs.environment import conceal_config
 
 SECRET = "zq7secret"
 CODE = """
@@ -135,3 +137,9 @@ def test_a_path_from_the_environment_trains_resumes_and_predicts(monkeypatch):
     monkeypatch.delenv("DATA")
     assert len(distopt.load(run.folder).predict({"a": [1], "b": [2]})) == 1
     assert list_holders() == []
+
+
+def test_a_run_remembers_the_cluster_that_the_environment_named(monkeypatch):
+    monkeypatch.setenv("RAY_ADDRESS", "127.0.0.1:1")
+    stored = conceal_config(validate(compose([])))
+    assert (stored["launcher"]["address"], stored["from_environment"]) == ("127.0.0.1:1", [])

@@ -130,7 +130,7 @@ def test_the_last_evaluation_takes_the_whole_validation_set(train, bounded, word
 
 
 def test_a_target_ends_a_run_only_if_the_whole_validation_set_meets_it(train, bounded):
-    words = "steps=20 local.learning_rate=0.02"
+    words = "steps=20 local.learning_rate=0.02 budget=per_worker"
     curve = train(words, bounded).trace_metric("accuracy", "validation").y
     truth = train(f"{words} evaluate.share=null", bounded).trace_metric("accuracy", "validation").y
     target = max(value for step, value in enumerate(curve) if value > truth[: step + 1].max() and value < truth.max())

@@ -219,7 +219,8 @@ def test_checkpoints_resume_bit_for_bit_on_one_node_and_on_several(tmp_path, mon
 
 def test_a_meeting_is_one_call_with_the_recorded_bytes(tmp_path, monkeypatch):
     traffic = spread_actors(monkeypatch, 1, 2)
-    run = train(tmp_path, f"{PAIRS} optimizer=adpsgd model=mlp model.hidden=[200] checkpoint.seconds=600")
+    own_budgets = "budget=per_worker"  # after a shared one, the last call of each worker is turned away
+    run = train(tmp_path, f"{PAIRS} {own_budgets} optimizer=adpsgd model=mlp model.hidden=[200] checkpoint.seconds=600")
     assert sum(actor["calls"] for actor in run.info["actors"]) == len(run.commits)
     each = run.commits["bytes_up"].max()  # nothing is recorded for a worker whose neighbours are done
     assert 1 <= sum(traffic.pushes) / (2 * each * len(run.commits)) < 1.05

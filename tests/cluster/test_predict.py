@@ -117,7 +117,8 @@ def test_what_a_prediction_leaves_out_is_told(capsys):
 
 
 def test_more_workers_than_samples_can_be_predicted(capsys):
-    code, out, _ = command(capsys, "workers=2000", "epochs=1", "--samples", "1500", "--format", "json")
+    words = ["workers=2000", "epochs=1", "budget=per_worker"]
+    code, out, _ = command(capsys, *words, "--samples", "1500", "--format", "json")
     assert code == 0
     assert json.loads(out)["commits"] == 1500
 
@@ -151,10 +152,12 @@ def test_a_prediction_without_data_ends_by_updates(capsys):
 
 
 def test_the_workload_of_a_configuration():
-    config = validate(compose(["workers=4", "optimizer=sequential", "epochs=2", "batch_size=10"]))
+    config = validate(compose(["workers=4", "optimizer=sequential", "epochs=2", "batch_size=10", "budget=per_worker"]))
     load = workload_from_config(config, samples=1001, parameters=100)
     assert (load.workers, load.steps.tolist(), load.bytes_up) == (1, [201], 400)
-    config = validate(compose(["workers=4", "optimizer=easgd", "epochs=1", "batch_size=10", "seed=3"]))
+    config = validate(
+        compose(["workers=4", "optimizer=easgd", "epochs=1", "batch_size=10", "seed=3", "budget=per_worker"])
+    )
     load = workload_from_config(config, samples=42, parameters=100)
     assert load.steps.tolist() == [2, 2, 1, 1]
     assert load.synchrony == BARRIER

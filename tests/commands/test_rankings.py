@@ -72,11 +72,17 @@ def project(tmp_path, monkeypatch):
     write_activation(0)
 
 
+def name_command(trainer):
+    return "tune" if trainer == "study" else trainer
+
+
 def train(command, optimizers, *more):
     study = {"optimizers": optimizers.split(","), "workloads": {"rows": TRAINERS["tune"]}}
     Path("study.yaml").write_text(json.dumps(study))
     chosen = [] if command == "study" else [f"optimizer={optimizers}"]
-    return run_here([command, *TRAINERS[command].split(), *chosen, "output=out", "processes=1", *more], ".")
+    return run_here(
+        [name_command(command), *TRAINERS[command].split(), *chosen, "output=out", "processes=1", *more], "."
+    )
 
 
 def list_rankings(rows):
@@ -84,7 +90,7 @@ def list_rankings(rows):
 
 
 def test_every_command_says_whether_it_ranks():
-    assert sorted(COMMANDS) == sorted([*TRAINERS, *READERS, *UNRANKED])
+    assert sorted(COMMANDS) == sorted({*map(name_command, TRAINERS), *READERS, *UNRANKED})
 
 
 @pytest.mark.parametrize("command", TRAINERS)

@@ -10,5 +10,5 @@ from distopt import config
 
 @cache
 def from_yaml(name: str) -> dict[str, Any]:
-    settings: Any = OmegaConf.to_container(config.compose([f"optimizer={name}"])["optimizer"])
+    settings: Any = OmegaConf.to_container(config.compose([f"optimizer={name}"])["optimizer"], resolve=True)
     return settings

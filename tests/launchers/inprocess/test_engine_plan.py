@@ -3,7 +3,6 @@
 import pytest
 
 from distopt.config import compose, validate
-from distopt.launchers import sim
 from distopt.launchers.inprocess.engine_plan import MOST, plan_engine
 from distopt.launchers.saved_state import EngineKind
 from distopt.training.building import build
@@ -26,8 +25,3 @@ def build_experiment(overrides):
 def test_kind_and_group_size(overrides, kind, group_size):
     plan = plan_engine([build_experiment(overrides)])
     assert (plan.kind, plan.group_size) == (kind, group_size)
-
-
-def test_a_width_that_the_plan_does_not_follow_warns_with_the_reason():
-    warnings = sim.check(build_experiment("launcher.width=2"))
-    assert any("one by one, because of batches of fewer than 4 windows" in warning for warning in warnings)

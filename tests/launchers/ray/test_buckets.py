@@ -18,17 +18,18 @@ def test_buckets_keep_kinds_apart_and_stay_below_their_size():
 
 
 @pytest.mark.parametrize(("bucket_bytes", "collectives"), [(2**25, 2), (0, 4)])
-def test_sums_leave_out_refused_workers_and_gathered_leaves_keep_their_shapes(bucket_bytes, collectives):
+def test_sums_leave_out_refused_workers_and_gathered_leaves_keep_their_shapes(monkeypatch, bucket_bytes, collectives):
+    monkeypatch.setattr("distopt.launchers.ray.modes.allreduce.programs.BUCKET_BYTES", bucket_bytes)
     random, shapes = np.random.default_rng(0), {"a": (2, 3), "b": (), "c": (4,), "d": (2, 2), "e": (), "f": (5,)}
     messages = {name: random.integers(9, size=(3, *shape)).astype(np.float32) for name, shape in shapes.items()}
     messages["a"][1], messages["c"] = np.nan, messages["c"].astype(jnp.bfloat16)
     gathered = {name: name in "de" for name in shapes}
-    program = jax.vmap(partial(total, gathered=gathered, bucket_bytes=bucket_bytes), axis_name=AXIS)
+    program = jax.vmap(partial(total, gathered=gathered), axis_name=AXIS)
     for name, results in jax.jit(program)((messages, np.array([1.0, 0.0, 1.0]))).items():
         expected = messages[name] if gathered[name] else messages[name][0] + messages[name][2]
         np.testing.assert_array_equal(results[1], expected, strict=True)
     own = jax.tree.map(lambda leaf: leaf[0], messages), 1.0
-    traced = jax.make_jaxpr(lambda told: total(told, gathered, bucket_bytes), axis_env=[(AXIS, 3)])(own)
+    traced = jax.make_jaxpr(lambda told: total(told, gathered), axis_env=[(AXIS, 3)])(own)
     assert sum(step.primitive.name == "psum" for step in traced.eqns) == collectives
 
 

@@ -102,7 +102,7 @@ def test_an_error_of_a_team_is_a_loss_if_another_of_its_actors_is_gone(monkeypat
     monitor = watch_teams(actors)
     [(team, failure)] = monitor.collect_failures(0)
     assert (team.workers, reason in failure.reason, failure.is_own_error) == ([0], True, own)
-    assert all(actor.is_killed for actor in actors)
+    assert [actor.is_killed for actor in actors] == [not own] * 2, "after an error it may hold the only center"
     assert not monitor.is_anyone_training
 
 

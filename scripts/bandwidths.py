@@ -31,8 +31,8 @@ from scripts.tools.processes import EXECUTABLE, Launched
 PAGE = Path(__file__).parents[1] / "results" / "simulation.md"
 BEGIN, END = "<!-- bandwidths -->\n", "<!-- end -->"
 MEASURED, OTHERS = 1000, (500, 200)  # Mbit/s: of the run that is calibrated on, and of those that are predicted
-SETUP = ["workers=3", "model.hidden=[1000,2000,1000]", "optimizer.window=1", "batch_size=16", "epochs=null", "steps=30"]
-SETUP += ["local=sgd", "local.learning_rate=0.02", "evaluate.every=5", "evaluate.samples=1"]
+SETUP = ["workers=3", "model.hidden=[1000,2000,1000]", "optimizer.window=1", "batch_size=16", "steps=30"]
+SETUP += ["local=sgd", "local.learning_rate=0.02", "evaluate.every=5", "evaluate.samples=1", "budget=per_worker"]
 DRAWS = range(100)  # of the delays, whose mean counts: it is chance which workers send at the same time
 TIMES = 3  # that each real run is made, for the same reason
 LOSS = 1.5  # of the center on the validation data: the target

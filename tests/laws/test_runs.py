@@ -24,7 +24,7 @@ from tests.laws.draws import configurations, list_settings, write_inputs
 write_inputs()
 is_bold = lambda drawn: "optimizer=novel" in drawn.base and "optimizer.boldness=" in str(drawn.features)
 drawn = find(configurations(), is_bold, settings=settings(phases=[Phase.generate], derandomize=True, database=None))
-assert list_settings(drawn)["novelty"] == 3
+assert list_settings(drawn._replace(features=()))["novelty"] == 3
 """
 
 

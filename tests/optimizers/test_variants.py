@@ -162,6 +162,11 @@ def test_settings_within_the_bounds_do_not_warn(optimizer: DistributedOptimizer)
     assert optimizer.warnings(16, 10) == []
 
 
+def test_a_run_says_which_bounds_it_exceeds() -> None:
+    planned = experiment("easgd", workers=40, settings={"rho": 5, "elastic_learning_rate": 0.01})
+    assert any("0.0488" in warning for warning in warnings_of(planned))
+
+
 @pytest.mark.parametrize("a", [0.0, 0.5, 1.0])
 def test_the_synchronous_elastic_exchange_is_stable_up_to_its_bound_and_no_further(a: float) -> None:
     n = 4

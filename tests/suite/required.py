@@ -3,7 +3,6 @@
 BY_COMMAND = {
     "run": "tests/commands/test_own_files.py::test_a_command_replaces_only_its_own_tables_and_pages[sweep]",
     "tune": "tests/commands/test_own_files.py::test_a_command_replaces_only_its_own_tables_and_pages[tune]",
-    "study": "tests/commands/test_own_files.py::test_a_command_replaces_only_its_own_tables_and_pages[study]",
     "advise": "tests/commands/test_own_files.py::test_a_command_replaces_only_its_own_tables_and_pages[advise]",
     "benchmark": "tests/commands/test_own_files.py::test_a_command_replaces_only_its_own_tables_and_pages[benchmark]",
     "predict": "tests/optimizers/compression/test_runs.py::test_the_prediction_knows_the_bytes",
@@ -26,6 +25,7 @@ BY_LAUNCHER = {
     "replay": "tests/launchers/test_replay.py::test_the_replay_of_a_run_has_the_same_bits[adag]",
 }
 BY_ARTIFACT = {
+    "study": "tests/commands/test_own_files.py::test_a_command_replaces_only_its_own_tables_and_pages[study]",
     "browser": "tests/report/page/test_browser.py::test_everything_is_shown_at_first",
     "docs": "tests/test_docs.py::test_the_references_are_fresh",
     "wheel": "tests/test_package.py::test_every_module_and_every_configuration_is_in_the_wheel",

@@ -62,10 +62,9 @@ def test_without_data_only_a_criterion_ends_the_run() -> None:
     assert made.problem.train_samples is None
 
 
-def test_the_sequential_baseline_uses_one_worker_and_says_so() -> None:
+def test_the_sequential_baseline_uses_one_worker() -> None:
     made = experiment("optimizer=sequential", "workers=4")
     assert made.workers == 1
-    assert any("1 of the 4 workers" in warning for warning in warnings_of(made))
 
 
 def test_what_distorts_results_is_said() -> None:

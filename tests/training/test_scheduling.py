@@ -137,10 +137,10 @@ def test_decay_is_scheduled_with_the_rate_and_leaves_other_parameters_alone() ->
         ("diloco", ["schedule.clock=samples", "fragments.overlap=5"], r"without a fresh reply"),
         ("synchronous", ["compression=both"], r"updates compression=both: .* leave compression=both out"),
         ("diloco", ["schedule.clock=updates", "fragments.count=2"], r"leave fragments\.count=2 out"),
-        ("adag", ["epochs=null", "stop.updates=9"], r"schedule\.length=null: nothing says how long .* in steps"),
+        ("adag", ["epochs=null", "stop.seconds=9"], r"schedule\.length=null: nothing says how long .* in steps"),
         (
             "fednova",
-            ["schedule.clock=updates", "optimizer.dynamic=true"],
+            ["schedule.clock=updates", "optimizer.dynamic=true", "budget=per_worker"],
             r"set schedule\.clock=steps, or schedule.length",
         ),
         ("adag", ["schedule.length=1e6"], r"schedule\.length=1e\+06 is longer than the budget of"),
@@ -157,7 +157,8 @@ def test_schedules_that_suit_no_run(optimizer: str, more: list[str], said: str) 
     [("rennala", [], True), ("rennala", ["schedule.length=9"], False), ("zealous", [], True), ("downpour", [], False)],
 )
 def test_a_number_of_updates_that_is_not_known_beforehand(optimizer: str, more: list[str], warned: bool) -> None:
-    composed = compose([f"optimizer={optimizer}", "schedule=cosine", "schedule.clock=updates", "epochs=2", *more])
+    words = ["schedule=cosine", "schedule.clock=updates", "epochs=2", "budget=per_worker"]
+    composed = compose([f"optimizer={optimizer}", *words, *more])
     found = warnings_of(building.build(validate(composed)))
     assert any("set schedule.length" in each for each in found) == warned
 
@@ -165,7 +166,7 @@ def test_a_number_of_updates_that_is_not_known_beforehand(optimizer: str, more: 
 def test_without_a_budget_a_length_in_updates_is_enough() -> None:
     composed = compose(["schedule=cosine", "epochs=null", "schedule.clock=updates", "stop.updates=40"])
     assert building.build(validate(composed)).method.schedule is None
-    composed = compose(["schedule=cosine", "epochs=null", "schedule.length=30", "stop.updates=40"])
+    composed = compose(["schedule=cosine", "budget=per_worker", "schedule.length=30", "stop.updates=40"])
     assert Itinerary(building.build(validate(composed)), 0, first_step=5).next().clock == (5, 1, 30)
 
 

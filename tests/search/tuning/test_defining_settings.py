@@ -24,6 +24,7 @@ def build(overrides):
 def test_a_number_has_a_range_or_a_reason(name):
     settings = flat(packaged(f"optimizer/{name}"))
     numbers = {key for key, value in settings.items() if value is None or type(value) in (int, float)}
+    numbers |= {key for key, value in settings.items() if str(value).startswith("${")}  # follows another number
     numbers -= {key for key in numbers if key.startswith("clients.")}
     searched, reasons = flat(read_config_file(f"optimizer/{name}").tune).keys() & numbers, read_unsearched(name)
     assert sorted([*searched, *reasons]) == sorted(numbers)

@@ -109,4 +109,5 @@ def test_with_several_searches_the_interval_is_over_them():
 
 def test_a_search_survives_json():
     found = search("a", 1.0, INF, edges=Overrides.parse(["x=1"]), included={"b": Overrides.parse(["y=2"])})
-    assert Tuned.from_json(json.loads(json.dumps(found, default=Overrides.to_args))) == found
+    stored = json.loads(json.dumps(found, default=Overrides.to_args))
+    assert Tuned.from_json(stored, {"a": found.label}) == found

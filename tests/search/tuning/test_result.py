@@ -10,6 +10,7 @@ import pandas as pd
 import pytest
 
 import distopt
+from distopt.analysis.labels import Label
 from distopt.analysis.names import short_names
 from distopt.analysis.tuning import record
 from distopt.analysis.tuning.result import assembled
@@ -121,6 +122,7 @@ def test_a_folder_keeps_the_latest_result_of_each_contender_and_goal(tmp_path):
 
 
 def test_labels_are_as_short_as_keeps_them_apart():
-    given = ["/my dir/mine.py:signum local=sgd", "pack.age:lion", "/x/a.py:f", "/x/b.py:f", "adag", "/x/my.py:adag"]
+    given = [Label("/my dir/mine.py:signum", {"local": "sgd"})]
+    given += ["pack.age:lion", "/x/a.py:f", "/x/b.py:f", "adag", "/x/my.py:adag"]
     assert short_names(given) == ["signum local=sgd", "lion", "a.py:f", "b.py:f", "adag", "my.py:adag"]
     assert color("local_sgd") == color("averaging")

@@ -113,7 +113,7 @@ def test_settings_of_another_model_are_left_out_with_a_warning(capsys):
 def test_the_ideal_cluster_keeps_nothing_of_an_experiments_own():
     planned = plan(ask(["experiment=slow", "optimizer=averaging", "target=0.9"], "conf"))
     assert planned.experiment.config["cluster"]["network"]["up"]["latency_s"] == 5
-    assert planned.ideal["averaging"].config().cluster == compose().cluster
+    assert planned.ideal["averaging"].config().cluster == compose("cluster.step.seconds=0.01").cluster
 
 
 def test_a_shared_setting_goes_to_the_methods_that_have_it():

@@ -69,7 +69,7 @@ def test_a_simulation_computes_each_step_once(overrides, warm_up, tmp_path):
 
 @pytest.mark.threads
 def test_real_workers_compute_each_step_once(tmp_path):
-    computed, _ = count_gradients("launcher=ray optimizer=adag workers=2", tmp_path)
+    computed, _ = count_gradients("launcher=ray optimizer=adag workers=2 budget=per_worker", tmp_path)
     assert computed == 2 * (25 + 1), "each actor warms up with one step"
 
 

@@ -60,7 +60,7 @@ def test_special_cases_are_simpler_optimizers(rules: list[str], plain: list[str]
 @pytest.mark.parametrize("name", ["halos", repetition("hierarchical")])
 def test_the_replay_of_a_run_has_the_same_bits(tmp_path: Path, name: str) -> None:
     common = [*BOOTH, "workers=5", "steps=30", "evaluate.points=2", f"optimizer={name}", "optimizer.window=3"]
-    common = [*common, "optimizer.period=2", f"output={tmp_path}"]
+    common = [*common, "optimizer.period=2", "budget=per_worker", f"output={tmp_path}"]
     original = distopt.run(["launcher=sim", "cluster=wan", "cluster.failures.mean_time_s=0.3", *common])
     assert {"lost", "returned", "reached", "merged"} == set(original.events["kind"])
     commits, size = original.commits, 8  # bytes of the two parameters

@@ -103,7 +103,8 @@ def test_until_a_checkpoint_is_due_only_the_recorded_bytes_travel(tmp_path, spre
 @pytest.mark.parametrize(("policy", "uploads"), [("replace", 18), ("continue", 3)])
 def test_a_run_states_what_recovery_uploads(tmp_path, spread, policy, uploads):
     traffic = spread(1, 2, 3)
-    run = train(tmp_path, f"{WIDE} local=adam optimizer=diloco {INT8} launcher.on_worker_loss={policy}")
+    words = f"{WIDE} local=adam optimizer=diloco {INT8} budget=per_worker"
+    run = train(tmp_path, f"{words} launcher.on_worker_loss={policy}")
     state_bytes = 4 * 4 * run.info["parameters"]  # Adam's two moments, the residual, and the last reply
     extra_bytes = sum(traffic.pushes) - run.commits["bytes_up"].sum() - run.commits["bytes_down"].sum()
     assert round(extra_bytes / state_bytes) == uploads

@@ -35,7 +35,7 @@ def test_commits_count_once_and_are_repeated_bit_by_bit(settings: tuple[str, ...
 @pytest.mark.threads
 def test_updates_that_did_not_wait_for_all_are_repeated_as_recorded_and_not_by_the_clock(tmp_path: Path) -> None:
     late = ["optimizer=diloco", "fragments.count=2", "fragments.overlap=2", "quorum.size=2", "quorum.grace=0.003"]
-    run = distopt.run([*SETTINGS, *late, f"output={tmp_path}"])
+    run = distopt.run([*SETTINGS, *late, "budget=per_worker", f"output={tmp_path}"])
     assert run.status == "done"
     assert run.commits["steps"].sum() == run.info["local_steps"]
     told = command("replay", str(run.folder), cwd=tmp_path)

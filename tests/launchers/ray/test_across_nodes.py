@@ -111,6 +111,14 @@ def test_a_run_states_what_recovery_uploads(tmp_path, spread, policy, uploads):
     assert select_warnings(run, f"on_worker_loss={policy}: a worker on another node than its server uploads")
 
 
+def test_with_a_shared_budget_nobody_uploads_a_state_for_taking_over(tmp_path, spread):
+    traffic = spread(1, 2, 3)
+    run = train(tmp_path, f"{WIDE} local=adam optimizer=diloco {INT8} launcher.on_worker_loss=continue")
+    extra_bytes = sum(traffic.pushes) - run.commits["bytes_up"].sum() - run.commits["bytes_down"].sum()
+    assert extra_bytes < 4 * run.info["parameters"]
+    assert not select_warnings(run, "than its server uploads")
+
+
 @pytest.mark.parametrize("settings", [repetition(f"optimizer=diloco {INT8}"), SHARDED])
 def test_a_checkpoint_has_the_states_that_workers_held(tmp_path, monkeypatch, spread, settings):
     traffic = spread(0, 1, 2)

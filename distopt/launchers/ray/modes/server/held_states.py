@@ -42,7 +42,7 @@ def list_state_traffic(experiment: Experiment) -> list[str]:
             f"{cost} of state with every commit of {commit}, which takes time and is not in bytes_up; "
             "to time the method alone, set launcher.on_worker_loss=fail"
         ]
-    if policy == "continue":
+    if policy == "continue" and not experiment.budget.is_shared:  # else nobody takes over a window
         return [f"{cost} of state with its last commit and with each window that it takes over, beside bytes_up"]
     return []
 

@@ -11,6 +11,7 @@ import pytest
 from distopt import config
 from distopt.errors import ConfigError
 from distopt.optimizers import local
+from distopt.rules.layout import Layout, Parameter
 from distopt.testing import train
 from tests.small import SGD, blobs, experiment
 
@@ -73,7 +74,9 @@ def test_gradients_are_clipped_before_anything_else() -> None:
 
 def test_incoming_weights_are_projected_after_the_step_and_nothing_else_is() -> None:
     """Columns of a dense kernel, and features of a convolution; biases and vectors called kernel are no units."""
-    tx = local.build({"name": "adam", "learning_rate": 0.5, "clip_norm": 1.0, "max_norm": 2.0})
+    kernels = Parameter.from_rank("dense/kernel", 2), Parameter.from_rank("conv/kernel", 4)
+    layout = Layout((*kernels, Parameter("embedding", "embedding", (0,), (1,))))
+    tx = local.build({"name": "adam", "learning_rate": 0.5, "clip_norm": 1.0, "max_norm": 2.0}, layout=layout)
     free = local.build({"name": "adam", "learning_rate": 0.5, "clip_norm": 1.0})
     rng = np.random.default_rng(0)
     shapes = {"kernel": (3, 4), "bias": (4,), "conv": (3, 3, 2, 4), "embedding": (5, 4), "vector": (9,)}

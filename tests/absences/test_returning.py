@@ -41,7 +41,7 @@ def compute_cosine(position, length):
 
 @pytest.mark.parametrize("engine", mark_repetitions(ENGINES, ["single"]))
 def test_a_member_of_an_ensemble_continues_from_its_last_commit(tmp_path, engine):
-    overrides = f"optimizer=ensemble steps=12 stop.updates=null {ENGINES[engine]}"
+    overrides = f"optimizer=ensemble steps=12 budget=per_worker stop.updates=null {ENGINES[engine]}"
     disturbed = trained(build_task(f"{overrides} {write_trace(tmp_path, '0,0.08,0.1')}"))
     np.testing.assert_allclose(*disturbed.center.values(), *trained(build_task(overrides)).center.values(), atol=1e-6)
 

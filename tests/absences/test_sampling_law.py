@@ -33,6 +33,7 @@ BUDGETS = {
     "steps": "steps=24 stop.updates=null",
     "updates": "stop.updates=16",
 }
+OWN_STEPS = f"{BUDGETS['steps']} budget=per_worker"
 #: where a schedule is followed
 CLOCKS = {
     "workers": "optimizer=fedavg",
@@ -100,10 +101,10 @@ def test_with_every_kind_of_budget(tmp_path, overrides):
 @pytest.mark.parametrize(
     "overrides",
     [
-        f"optimizer=diloco local=adam compression=topk compression.share=0.5 {COSINE} {BUDGETS['steps']}",
+        f"optimizer=diloco local=adam compression=topk compression.share=0.5 {COSINE} {OWN_STEPS}",
         repetition("optimizer=diloco steps=23 stop.updates=null budget=shared"),
         repetition("optimizer=scaffold schedule=wsd schedule.length=42 clients.weighting=samples"),
-        repetition(f"optimizer=synchronous {COSINE} {BUDGETS['steps']}"),
+        repetition(f"optimizer=synchronous {COSINE} {OWN_STEPS}"),
     ],
 )
 def test_in_every_engine(tmp_path, overrides):

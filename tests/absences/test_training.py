@@ -77,7 +77,7 @@ def test_fedbuff_trains_the_sampled_clients_from_the_centers_that_they_pulled(tm
 
 def test_sampled_clients_keep_their_state_through_absences(tmp_path):
     trace = write_trace(tmp_path, " ".join(f"{client},{client % 3},{client % 3 + 4}" for client in range(7)), ROUNDS)
-    experiment = clients.built(f"{COMMON} {METHODS['scaffold']} {trace} epochs=6 stop.updates=null")
+    experiment = clients.built(f"{COMMON} {METHODS['scaffold']} {trace} epochs=6 budget=per_worker stop.updates=null")
     run = trained(experiment)
     rounds = [own["client"].astype(int).tolist() for _, own in run.commits.groupby("update")]
     assert ([*map(len, rounds)], min(rounds[2] + rounds[3])) == ([4] * 9, 7)

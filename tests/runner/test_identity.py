@@ -236,7 +236,7 @@ def test_a_sweep_names_what_has_changed_and_tunings_on_two_problems_are_not_rank
     assert "mine: unequal numbers of trials: it had 1, and averaging had 3" in "".join(together.audit)
     stored = read_mapping(Path("tuning/tuning.json"))
     for record in stored["tunings"]:  # as release 0.4 wrote them
-        del record["contents"], record["trials"]
+        del record["contents"], record["trials"], record["labels"]
     Path("tuning/tuning.json").write_text(json.dumps(stored))
     assert [result.optimizers for result in gather(["tuning"]).tunings] == [["mine", "averaging"], ["averaging"]]
 

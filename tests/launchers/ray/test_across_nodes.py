@@ -86,7 +86,8 @@ def act_after_update(monkeypatch, update, action):
     [
         (f"optimizer=diloco {INT8}", 1),
         (f"{SHARDED} launcher.on_worker_loss=replace", 2 / 3),  # each worker has a shard on its own node
-        ("optimizer=halos optimizer.period=2 optimizer.regions=2", 1 / 3),  # two workers have their region's server
+        # two workers have their region's server; a shared budget may end before the last exchange above
+        ("optimizer=halos optimizer.period=2 optimizer.regions=2 budget=per_worker", 1 / 3),
     ],
 )
 def test_until_a_checkpoint_is_due_only_the_recorded_bytes_travel(tmp_path, spread, settings, remote_share):
@@ -222,7 +223,8 @@ def test_quantized_shards_train_as_one_server_does_up_to_their_scales(tmp_path):
 def test_a_run_resumes_without_the_states_of_finished_workers(tmp_path, monkeypatch, spread):
     spread(1, 2, 3)
     act_after_update(monkeypatch, 17, lambda controller: controller._checkpointer.request())
-    run = train(tmp_path, f"{SMALL} optimizer=downpour compression=int8 checkpoint.seconds=600 {hold_back(24)}")
+    words = f"{SMALL} optimizer=downpour compression=int8 budget=per_worker"
+    run = train(tmp_path, f"{words} checkpoint.seconds=600 {hold_back(24)}")
     resumed = resume_from_first_checkpoint(run)
     assert resumed.events["kept"].sum() <= 1
     assert_replayed(resumed)

@@ -184,7 +184,10 @@ def test_one_worker_has_all_data_and_nothing_distributed(tmp_path, overrides, le
     setting = Overrides.parse(f"optimizer.window=2 {lead}")
     rung = Rung(2, (), setting, (), 0, inner=method.config(setting).local.name)
     contender = baseline.build_contender(method, rung, 40)
-    config, plain = validate(contender.config()), validate(compose("optimizer=sequential cluster.step.seconds=0.01".split()))
+    config, plain = (
+        validate(contender.config()),
+        validate(compose("optimizer=sequential cluster.step.seconds=0.01".split())),
+    )
     for key in ("optimizer", "compression", "fold", "topology", "fragments", "quorum", "clients", "dataset", "cluster"):
         assert config[key] == plain[key], key
     assert (config["workers"], config["steps"], config["local"]["on_pull"]) == (1, 40, "keep")

@@ -13,6 +13,7 @@ from distopt.analysis.comparison.experiment import describe_settings
 from distopt.analysis.comparison.grouping import flatten
 from distopt.analysis.comparison.sources import gather
 from distopt.analysis.goal import Goal
+from distopt.analysis.labels import Label
 from distopt.analysis.tuning.contest import rank_searches
 from distopt.analysis.verdicts import Verdict, judge_differences
 from distopt.config import compose, validate
@@ -327,7 +328,7 @@ def test_no_packaged_experiment_or_declared_setting_is_shown_as_key_and_value():
         phrases = describe_settings({key: value for key, value in settings.items() if affects(key, Affects.ROW)})
         assert not re.search(r"\w=|\w\.[a-z_]+ \d", ", ".join(phrases)), experiment
     for key in SETTINGS.keys() - {"dataset", "model", "cluster", "dataset.file"}:
-        assert not re.search(r"\w=|[._]", Names().name_heading(f"{key}=2")), key
+        assert not re.search(r"\w=|[._]", Names().name_heading(Label("", {key: "2"}))), key
 
 
 def test_an_open_verdict_names_the_seeds_that_decide_it():

@@ -25,6 +25,8 @@ from tests.report.comparison.curves import read_caveats, read_statements, read_t
 from tests.search.tuning.made_up import TIME, search, searches
 
 METHODS = ("synchronous", "averaging", "diloco", "adag", "downpour")
+#: a made-up run that lacks these has the values of 0.11, which its command then spells out
+DEFAULTS = {"budget": "shared", "clients": {"weighting": "auto"}, "checkpoint": {"seconds": "auto"}}
 PATHS = ["table: …", "figures: …", "report: …", "120 runs: 120 done"]
 
 
@@ -39,7 +41,7 @@ def make_record(folder, cluster, times, **more):
 
 def test_a_sweep_of_five_methods_on_two_workloads_fits_one_screen(tmp_path):
     for (i, name), workers, rate in product(enumerate(METHODS), (4, 8), (0.1, 0.2)):
-        method = {"optimizer": {"name": name, "window": 2**i}}
+        method = {"optimizer": {"name": name, "window": 2**i}, **DEFAULTS}
         write_run(tmp_path, name, arrival_s=1 + 4 * i + rate, rate=rate, spike=9 * (i > 2), workers=workers, **method)
     screen = show(tmp_path)
     assert len(screen.splitlines()) <= 35

@@ -14,7 +14,7 @@ def draw_rates(overrides):
 
 
 def test_each_worker_has_a_line_of_its_rates(tmp_path):
-    (axes,) = draw_rates(f"schedule=step schedule.milestones=[10] output={tmp_path}").axes
+    (axes,) = draw_rates(f"schedule=step schedule.milestones=[10] budget=per_worker output={tmp_path}").axes
     assert len(axes.lines) == 2
     for line in axes.lines:
         np.testing.assert_allclose(line.get_ydata(), [0.01] * 10 + [0.001] * 10, rtol=1e-5)

@@ -111,7 +111,7 @@ def test_the_answer_gives_each_methods_trials_and_repeats_without_training(capsy
     assert main(command) == 0
     screen, runs = " ".join(capsys.readouterr().out.split()), sorted(tmp_path.iterdir())
     (tuning,) = json.loads((tmp_path / "tuning.json").read_text())["tunings"]
-    trials = [len(Tuned.from_json(stored).trials) for stored in tuning["searches"]]
+    trials = [len(Tuned(*stored).trials) for stored in tuning["searches"]]
     assert main(command) == 0
     assert max(trials) > 4
     assert all(f" {count} trials for " in screen or f" {count} for " in screen for count in trials), screen

@@ -152,7 +152,7 @@ def stream(experiment, worker=0, first=0):
 @pytest.mark.parametrize("noise", ["numpy", "python", "attribute", "global"])
 def test_augmentation_depends_only_on_seed_worker_and_step(noise):
     def made(*words):
-        return build(config(f"dataset.noise={noise}", *words))
+        return build(config(f"dataset.noise={noise}", "budget=per_worker", *words))
 
     before = random.getstate(), RNG.bit_generator.state
     first = stream(experiment := made())

@@ -13,11 +13,12 @@ from distopt.rules.peering import Peering
 from distopt.runs.results import Run
 from tests.marks import repetition
 
-SMALL = ["model=rosenbrock", "dataset=none", "epochs=null", "cluster.step.law=exponential"]
+SMALL = ["model=rosenbrock", "dataset=none", "epochs=null"]
 
 
 def run(folder: Path, *overrides: str, launcher: str = "sim") -> Run:
-    return distopt.run([f"launcher={launcher}", *SMALL, f"output={folder}", *overrides])
+    uneven = ["cluster.step.law=exponential"] if launcher == "sim" else []
+    return distopt.run([f"launcher={launcher}", *SMALL, *uneven, f"output={folder}", *overrides])
 
 
 def table(found: Run) -> pd.DataFrame:

@@ -186,7 +186,7 @@ def test_one_worker_has_all_data_and_nothing_distributed(tmp_path, overrides, le
     contender = baseline.build_contender(method, rung, 40)
     config, plain = (
         validate(contender.config()),
-        validate(compose("optimizer=sequential cluster.step.seconds=0.01".split())),
+        validate(compose(["optimizer=sequential", "cluster.step.seconds=0.01"])),
     )
     for key in ("optimizer", "compression", "fold", "topology", "fragments", "quorum", "clients", "dataset", "cluster"):
         assert config[key] == plain[key], key

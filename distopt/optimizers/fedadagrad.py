@@ -8,7 +8,7 @@
 Family: federated.
 Use: Federated tasks with sparse gradients. The server's effective learning rate can only fall.
 Source: S. Reddi et al., "Adaptive Federated Optimization", 2021 (arXiv:2003.00295).
-Differences: as for `fedopt`, except that clients are weighted by their samples.
+Differences: as for `fedopt`.
 """
 
 from collections.abc import Mapping

@@ -207,3 +207,11 @@ def test_crosses_lie_beyond_all_times(tmp_path, options):
     low, high = np.log(axes.get_ylim())
     assert len(set(heights)) == 5
     assert min(heights) > (np.log(19) - low) / (high - low) + 0.05
+
+
+@pytest.mark.parametrize(("weighting", "is_named"), [("auto", False), ("equal", True)])
+def test_rows_name_their_weighting_only_if_they_differ_in_more_than_its_spelling(tmp_path, weighting, is_named):
+    write_run(tmp_path, "fedavg", clients={"weighting": "samples"})
+    write_run(tmp_path, "averaging", clients={"weighting": weighting})
+    labels = compare_runs(gather([tmp_path])).rows["configuration"]
+    assert ["weighting=" in label for label in labels] == [is_named] * 2

@@ -138,6 +138,15 @@ def test_a_run_that_has_lost_a_worker_continues(mode, tmp_path, monkeypatch):
     scene.assert_continues(failed)
 
 
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_all_reduce_sends_no_state_that_is_too_large_for_a_call_and_continues(is_killed, tmp_path, monkeypatch):
+    monkeypatch.setattr("distopt.launchers.ray.modes.allreduce.client.INLINE_BYTES", 0)
+    scene = Scene("allreduce", tmp_path, monkeypatch)
+    cut = scene.play(kill_worker if is_killed else scene.stop)
+    assert any("start afresh" in warning for warning in cut.info["warnings"]) == is_killed
+    scene.assert_continues(cut, is_exact=not is_killed)
+
+
 def test_a_collective_that_fails_after_its_update_was_planned_leaves_the_update_before(tmp_path, monkeypatch):
     scene = Scene("allreduce", tmp_path, monkeypatch)
     combine, plan_update, is_planned = ReplicatedRule.combine_messages, Coordinator._plan_update, threading.Event()

@@ -34,6 +34,8 @@ from distopt.training.worker.state import FinishedWindow, WorkerState
 PackState = Callable[[], np.ndarray | None]  # returns a worker's local state as a buffer
 RequestPlan = Callable[[CompletedUpdate], UpdatePlan | None]
 
+INLINE_BYTES = 2**16  # of a state that Ray sends within a call; a larger one takes the object store, which is slow
+
 
 class AllReduceClient(Client):
     """The one worker of a process sums commits with the others; the coordinator says which make an update."""
@@ -89,7 +91,8 @@ class AllReduceClient(Client):
 
         if endpoints[0].node == ray.get_runtime_context().get_node_id():
             self._coordinator.register_local_worker(self._worker)
-            self._announces_states = bool(self.state_wire.payload_bytes) and is_cheap(self._experiment)
+            fits_into_call = 0 < self.state_wire.payload_bytes <= INLINE_BYTES
+            self._announces_states = fits_into_call and is_cheap(self._experiment)
         elif not self._experiment.evaluation.goals:
             self._outbox = SnapshotOutbox(self._coordinator.store_snapshot, sends_at_once=False)
 

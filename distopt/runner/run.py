@@ -24,7 +24,7 @@ from distopt.runner.shares import TimeShares
 from distopt.runner.title import describe_runs
 from distopt.runs.stops import ABORTED, Cause, Stop
 from distopt.system import garbage, gpus, model_errors
-from distopt.system.signals import Interrupt
+from distopt.system.signals import CallersInterrupt, Interrupt
 from distopt.training.checks import probes
 from distopt.training.evaluation.evaluation_budget import describe_bounds
 from distopt.training.pipeline import debugging
@@ -52,7 +52,7 @@ def run(
         console: where progress is shown; None: nowhere.
         watch: started with the command; None: starts now.
         signals: take the `STOP_SIGNALS` as requests to stop, which end the run as `interrupted`. Without it
-            they are the caller's; a KeyboardInterrupt is raised again once the run has kept what there is.
+            they are the caller's, and Ctrl-C raises KeyboardInterrupt once the run has stopped in order.
 
     Raises:
         ConfigError: anything wrong with the configuration, before anything starts.
@@ -67,7 +67,10 @@ def run(
         take_devices(validated)  # before the search for an earlier attempt, which may compute
         if folder := earlier_attempt(validated, console):
             composed = configuration.continuing(composed, folder)
-        (result,) = run_together([composed], console, watch, interrupt=Interrupt(listens=signals))
+        interrupt = Interrupt(listens=True) if signals else CallersInterrupt()
+        (result,) = run_together([composed], console, watch, interrupt=interrupt)
+    if interrupt.requested and not signals:
+        raise KeyboardInterrupt
     return result
 
 

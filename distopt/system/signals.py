@@ -18,7 +18,7 @@ _received: list[int] = []  # every stop signal that was handled, for `passed_on`
 
 
 @contextmanager
-def _handled(react: Callable[[int], None]) -> Iterator[None]:
+def _handled(react: Callable[[int], None], numbers: Iterable[signal.Signals] = STOP_SIGNALS) -> Iterator[None]:
     """Call a function on each stop signal that is not ignored, as under `nohup`; only in the main thread."""
     last = -math.inf
 
@@ -31,7 +31,7 @@ def _handled(react: Callable[[int], None]) -> Iterator[None]:
             react(number)
 
     with ExitStack() as stack:
-        for number in STOP_SIGNALS if threading.current_thread() is threading.main_thread() else ():
+        for number in numbers if threading.current_thread() is threading.main_thread() else ():
             if signal.getsignal(number) not in (signal.SIG_IGN, None):
                 stack.callback(signal.signal, number, signal.signal(number, handle))
         yield
@@ -92,3 +92,17 @@ class Interrupt(ExitStack):
                 print(f"distopt: {signal.Signals(number).name}: stopping; Ctrl-C aborts at once", file=sys.stderr)
         elif number == signal.SIGINT:
             raise KeyboardInterrupt
+
+
+class CallersInterrupt(Interrupt):
+    """The request to stop a call from Python: a Ctrl-C that the caller does not handle. Other signals stay its own."""
+
+    def __init__(self) -> None:
+        """Prepare."""
+        super().__init__(listens=False)
+
+    def __enter__(self) -> "CallersInterrupt":
+        """Install the handler."""
+        if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
+            self.enter_context(_handled(self._react, [signal.SIGINT]))
+        return self

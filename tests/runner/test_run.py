@@ -1,5 +1,6 @@
 """Every end of a run leaves a folder that says how it ended; signals ask first and abort second."""
 
+import itertools
 import signal
 from collections.abc import Iterator
 from pathlib import Path
@@ -127,6 +128,45 @@ def test_runs_that_ended_before_another_failed_are_kept(tmp_path: Path, monkeypa
     ] * 2
 
 
+@pytest.mark.usefixtures("heeded")
+def test_ctrl_c_in_python_leaves_a_checkpoint_from_which_the_call_resumes(tmp_path, monkeypatch):
+    launch = sim.launch
+    updates = []
+
+    def count_updates(*arguments):
+        for news in launch(*arguments):
+            updates.extend(news.commits)
+            yield news
+
+    def press_ctrl_c(experiments, watch, interrupted):
+        looks = itertools.count()
+
+        def look():
+            if next(looks) == 43:
+                signal.raise_signal(signal.SIGINT)
+            return interrupted()
+
+        return count_updates(experiments, watch, look)
+
+    words = ["launcher=sim", f"output={tmp_path}", "model=booth", "dataset=none", "stop.updates=600"]
+    monkeypatch.setattr(sim, "launch", press_ctrl_c)
+    with pytest.raises(KeyboardInterrupt):
+        runner.run(compose(words))
+    assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
+    assert 0 < len(updates) < 600
+    monkeypatch.setattr(sim, "launch", count_updates)
+    assert len(runner.run(compose(words)).commits) == 600
+    assert len(updates) == 600
+
+
+@pytest.fixture
+def handled_by_caller():
+    before = signal.signal(signal.SIGINT, lambda number, frame: None)
+    yield
+    signal.signal(signal.SIGINT, before)
+
+
+@pytest.mark.usefixtures("handled_by_caller")
 def test_signals_are_the_callers_unless_asked_for(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     handlers = [signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)]
     seen: list[Any] = []

@@ -110,6 +110,10 @@ class Converted:
         """Return the same with more warnings and notes for its task."""
         return self.replace_fields(notes={**self.module.notes, **notes}, warnings=[*self.module.warnings, *warnings])
 
+    def with_faults(self, *faults: str) -> "Converted":
+        """Return the same with more faults for its task, for which a run is refused in either execution."""
+        return self.replace_fields(faults=[*self.module.faults, *faults])
+
     def replace_fields(self, **fields: Any) -> "Converted":
         """Return the same with other fields of `module`."""
         return replace(self, module=replace(self.module, **fields))

@@ -70,6 +70,7 @@ class TorchModule:
     loss: LossSignature | None = None  # None: it returns one output per class
     notes: Mapping[str, str] = field(default_factory=dict)  # of its task
     warnings: Sequence[str] = ()
+    faults: Sequence[str] = ()
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -18,6 +18,7 @@ from distopt.schema.costs import refuse_cost
 from distopt.settings import flat
 from distopt.tasks import Task
 from distopt.tasks.metric_names import find_column
+from distopt.training.checks.faults import list_known_faults, refuse_or_warn
 from distopt.training.checks.support import conflicts, require
 from distopt.training.plan import per_client
 from distopt.training.plan.evaluations import index_metrics
@@ -37,6 +38,7 @@ def require_compatible(draft: Experiment, *, model: bool = True) -> None:
     problems = _of_model(spec, task, optimizer) + _odd_norms(spec, task, draft.problem.layout) if model else []
     if problems := problems + _of_settings(spec, draft.problem.dataset, task, optimizer):
         raise ConfigError(problems)
+    refuse_or_warn(spec, list_known_faults(spec, task))
     _check_ends(draft)
 
 
@@ -117,24 +119,7 @@ def _check_replies(experiment: Experiment) -> None:
 
 def _of_model(spec: RunSpec, task: Task, optimizer: DistributedOptimizer) -> list[str]:
     problems = _odd_metrics(spec.inputs, task) or _unknown_goals(spec, task, optimizer)
-    return (
-        problems
-        + _differences(spec.inputs, task)
-        + _not_eager(spec, task)
-        + _unnamed(spec.recipe, task)
-        + _empty_stages(spec)
-    )
-
-
-def _differences(inputs: Inputs, task: Task) -> list[str]:
-    """Return how a module would train unlike in PyTorch."""
-    if not (task.converted and inputs.requires_exact_conversion):
-        return []
-    remedy = "keep such state in a buffer, a tensor or a number" if task.eager else "set adapter.execution=auto"
-    return [
-        f"model={inputs.model.name}: {difference}; {remedy}, or accept the difference with conversion_check=warn"
-        for difference in task.converted.differences(inputs.pass_size)
-    ]
+    return problems + _not_eager(spec, task) + _unnamed(spec.recipe, task) + _empty_stages(spec)
 
 
 def _not_eager(spec: RunSpec, task: Task) -> list[str]:

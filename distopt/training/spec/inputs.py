@@ -18,7 +18,7 @@ class Inputs(NamedTuple):
     micro_batch_size: int | None  # None: gradients are not accumulated
     label_smoothing: float
     teacher: str | None
-    requires_exact_conversion: bool  # a module that would train unlike in PyTorch is refused
+    accepts_faults: bool  # a model that is known to train wrongly is not refused
 
     @property
     def partition(self) -> str:

@@ -1,0 +1,29 @@
+"""Faults: ways in which a user's model is known to train wrongly. Only `conversion_check=warn` gets past one.
+
+A fault is a text with its cause and its remedy. Adapters attach theirs with `with_faults`, and probes return theirs.
+"""
+
+from collections.abc import Iterable
+
+from distopt.errors import ConfigError
+from distopt.tasks import Task
+from distopt.training.spec.resolve import RunSpec
+
+
+def list_known_faults(spec: RunSpec, task: Task) -> list[str]:
+    """Return the faults that were found while a model was built."""
+    differences = task.converted.differences(spec.inputs.pass_size) if task.converted else []
+    remedy = "keep such state in a buffer, a tensor or a number" if task.eager else "set adapter.execution=auto"
+    return [*task.faults, *(f"{difference}; {remedy}" for difference in differences)]
+
+
+def refuse_or_warn(spec: RunSpec, faults: Iterable[str]) -> list[str]:
+    """Return a warning for each fault that the user has accepted. A stored run goes on as it began.
+
+    Raises:
+        ConfigError: there are faults, and the run is new and has `conversion_check=error`.
+    """
+    named = [f"{spec.inputs.model.label}: {fault}" for fault in faults]
+    if named and not (spec.inputs.accepts_faults or spec.is_stored):
+        raise ConfigError([f"{fault}, or accept that with conversion_check=warn" for fault in named])
+    return named

@@ -8,8 +8,9 @@ from dataclasses import replace
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
-from distopt.config.quoting import in_grammar, parsed, quoted
+from distopt.config.quoting import in_grammar, parsed
 from distopt.errors import ConfigError
+from distopt.schema.spelling import quoted
 from distopt.system.files.untrusted import reason
 
 if TYPE_CHECKING:

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 
 from distopt.config.composition import base
 from distopt.config.grammar import parse
-from distopt.config.quoting import quoted
 from distopt.errors import ConfigError
 from distopt.schema.choices import packaged
+from distopt.schema.spelling import quoted
 
 
 def with_reader(overrides: Sequence[str], folder: str | None = None, name: str = "config") -> list[str]:

@@ -15,10 +15,10 @@ from distopt import plugins
 from distopt.config import code_choices, model_files, own_inner
 from distopt.config.composition import as_given, select_simulator
 from distopt.config.grammar import parse
-from distopt.config.quoting import quoted
 from distopt.errors import ConfigError, listed
 from distopt.schema import GROUPS
 from distopt.schema.choices import SUFFIXES, described, descriptions, suggest
+from distopt.schema.spelling import quoted
 from distopt.settings import flat, shown
 from distopt.system.files.encodings import decoded
 from distopt.system.files.untrusted import BROKEN, read_mapping, reason, regular

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from distopt import schema
 from distopt.schema import GROUPS, Text
+from distopt.schema.spelling import quoted
 from distopt.system.files.untrusted import BROKEN, reason
 
 if TYPE_CHECKING:
@@ -45,13 +46,6 @@ def parsed(word: str) -> "Override | str":
         return parser.parse_override(word)
     except (HydraException, *BROKEN) as error:
         return reason(error).partition(": ")[0]
-
-
-def quoted(text: str) -> str:
-    """Return a value that Hydra reads as this text."""
-    from hydra.core.override_parser.types import Quote, QuotedString
-
-    return QuotedString(text, Quote.double).with_quotes()
 
 
 def in_grammar(words: Sequence[str]) -> list[str]:

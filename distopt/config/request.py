@@ -13,7 +13,7 @@ from distopt.config.method_settings import METHOD_GROUPS as METHOD_GROUPS
 from distopt.config.method_settings import find_missing_keys, list_method_keys
 from distopt.config.names import check_overrides
 from distopt.config.overrides import compose, normalize
-from distopt.config.python import spell_value
+from distopt.config.python import spell_argument
 from distopt.config.quoting import single
 from distopt.errors import ConfigError
 from distopt.schema.overrides import Overrides
@@ -121,7 +121,7 @@ def reset_groups(overrides: Overrides, choices: Mapping[str, str], folder: str |
     """Return overrides with groups at the defaults of some choices, also where an experiment file sets their keys."""
     overrides = overrides.without(*choices).merge(choices)
     wanted, composed = (_read_groups(each, choices, folder) for each in (Overrides(choices), overrides))
-    restored = {key: spell_value(key, value, {}) for key, value in wanted.items() if composed.get(key, ...) != value}
+    restored = {key: spell_argument(key, value, {}) for key, value in wanted.items() if composed.get(key, ...) != value}
     deleted = {f"~{key}": "" for key in composed if key not in wanted}
     return overrides.merge(deleted, restored)
 

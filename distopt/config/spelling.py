@@ -11,17 +11,15 @@ from omegaconf import OmegaConf
 
 from distopt.config import code_choices, model_files
 from distopt.config.composition import base
-from distopt.config.grammar import parse
-from distopt.config.python import spell_value
 from distopt.config.recorded import PLACE
 from distopt.runs import environment
 from distopt.schema import GROUPS, SETTINGS
 from distopt.schema.choices import descriptions, read_default_choices, read_defaults, read_presets
 from distopt.schema.simulated import is_simulated
+from distopt.schema.spelling import spell_override
 from distopt.settings import changed, flat
 
 UNREPEATED = {*PLACE, environment.KEY, "release"}  # they describe one run and its folder
-_PLAIN_TEXT = re.compile(r"[\w./:-]+", re.ASCII)
 
 
 def spell_configuration(config: Mapping[str, Any], searched: Collection[str] = ()) -> list[str]:
@@ -37,11 +35,11 @@ def spell_configuration(config: Mapping[str, Any], searched: Collection[str] = (
     choices = _find_choices(stored)
     defaults = _compose_defaults(stored, choices)
     own_places = tuple(f"{_locate_choice(key)}." for key, name in choices.items() if not _is_packaged(key, name))
-    overrides = [_spell_setting(key, name) for key, name in choices.items()]
+    overrides = [spell_override(key, name) for key, name in choices.items()]
     overrides += _list_changes(stored, defaults, own_places)
     values, spelled = flat(stored), {override.partition("=")[0].lstrip("+") for override in overrides}
     numbers = [key for key in searched if key not in spelled and type(values.get(key)) in (int, float)]
-    overrides += [_spell_setting(key, values[key]) for key in numbers]
+    overrides += [spell_override(key, values[key]) for key in numbers]
     return sorted(overrides, key=_order_override)
 
 
@@ -93,21 +91,13 @@ def _list_changes(
         key = f"{prefix}{name}"
         if name not in defaults:
             if key.startswith(own_places):
-                yield _spell_setting(key, value)
+                yield spell_override(key, value)
             elif key not in SETTINGS or value != SETTINGS[key].absent:
-                yield _spell_setting(f"+{key}", value)
+                yield spell_override(f"+{key}", value)
         elif isinstance(value, Mapping) and isinstance(defaults[name], Mapping):
             yield from _list_changes(value, defaults[name], own_places, f"{key}.")
         elif value != defaults[name]:
-            yield _spell_setting(key, value)
-
-
-def _spell_setting(key: str, value: Any) -> str:
-    """Return an override, whose text has quotes only if Hydra's grammar needs them."""
-    plain = f"{key}={value}"
-    if isinstance(value, str) and _PLAIN_TEXT.fullmatch(value) and parse([plain])[0].value() == value:
-        return plain
-    return f"{key}={spell_value(key, value, {})}"
+            yield spell_override(key, value)
 
 
 def _spell_packaged(choices: Mapping[str, str]) -> list[str]:

@@ -15,13 +15,13 @@ from rich.console import Console
 
 from distopt import plugins
 from distopt.config.overrides import composing
-from distopt.config.quoting import quoted
 from distopt.errors import ConfigError, DistoptError
 from distopt.runner.attempts import Job, Made, attempt, require_output
 from distopt.runs import results
 from distopt.runs.environment import conceal_config
 from distopt.runs.stops import Cause, Stop
 from distopt.schema.overrides import Overrides
+from distopt.schema.spelling import quoted
 from distopt.system import process, signals
 from distopt.system.files.atomic import write_atomically
 from distopt.system.files.bundle import Bundle

@@ -10,10 +10,10 @@ from rich.console import Console
 from distopt import plugins
 from distopt.analysis.tuning.result import TuningResult
 from distopt.config import request
-from distopt.config.quoting import quoted
 from distopt.errors import ConfigError
 from distopt.launchers.interface import is_virtual
 from distopt.schema.overrides import Overrides
+from distopt.schema.spelling import quoted
 from distopt.search.study import file
 from distopt.search.study.carry_out import (
     Agenda,

@@ -1,13 +1,11 @@
 """Text for a terminal: names and messages that come from files never steer it."""
 
-import re
 import sys
 from functools import cache
 from textwrap import wrap
 from typing import TextIO
 
-# Control characters, line separators, overrides of the writing direction, and bytes of a file name that are no UTF-8.
-_CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff\ufffe\uffff]")
+from distopt.schema.spelling import UNPRINTABLE
 
 #: warnings of this process about the present run on Ray, which reach the user through the driver
 run_warnings: set[str] = set()
@@ -15,7 +13,7 @@ run_warnings: set[str] = set()
 
 def printable(text: str, keep: str = "") -> str:
     """Return a text whose control characters, but for those to `keep`, are written as Python escapes them."""
-    return _CONTROL.sub(lambda found: found[0] if found[0] in keep else ascii(found[0])[1:-1], text)
+    return UNPRINTABLE.sub(lambda found: found[0] if found[0] in keep else ascii(found[0])[1:-1], text)
 
 
 def say(*values: object, sep: str = " ", end: str = "\n", file: TextIO | None = None, flush: bool = False) -> None:

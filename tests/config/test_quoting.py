@@ -10,10 +10,11 @@ from omegaconf import OmegaConf
 from distopt.cli import main
 from distopt.config import combine, compose
 from distopt.config.grammar import parse
-from distopt.config.quoting import literal, quoted, single
+from distopt.config.quoting import literal, single
 from distopt.config.spaces import space
 from distopt.errors import ConfigError
 from distopt.schema.overrides import Overrides
+from distopt.schema.spelling import quoted
 
 TEXTS = [
     *("Größe (2).csv", "Q&A.csv", "data/*.parquet", "part-[0-9].csv", "[old] data [2]", "data/{a,b}.csv", "数据.csv"),

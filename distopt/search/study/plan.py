@@ -10,10 +10,10 @@ from zlib import crc32
 from distopt.analysis.labels import Label
 from distopt.analysis.names import short_name, short_names
 from distopt.config import request, validate
-from distopt.config.quoting import quoted
 from distopt.errors import ConfigError, DistoptError
 from distopt.launchers.interface import is_virtual
 from distopt.schema.overrides import Overrides
+from distopt.schema.spelling import quoted
 from distopt.search.study.families import family
 from distopt.search.study.file import Asked
 from distopt.search.tuning.conditions import conditions

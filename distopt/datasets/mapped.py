@@ -15,6 +15,7 @@ from typing import Any, NamedTuple, Protocol
 import numpy as np
 
 from distopt.errors import DataError
+from distopt.tasks.converted import aligned
 
 STEP = 1 << 24  # bytes that are looked at together
 
@@ -193,6 +194,16 @@ class Scaled(Lazy):
         self._array, self._mean, self._spread = array, mean, spread
 
     def __getitem__(self, rows: Any) -> np.ndarray:
+        indices = np.arange(*rows.indices(len(self))) if isinstance(rows, slice) else np.asarray(rows)
+        step = _count_fitting_rows(self._array)
+        if indices.size <= step:
+            return self._scale(rows)
+        result = aligned(np.broadcast_to(np.float32(0), (indices.size, *self.shape[1:])))
+        for first in range(0, indices.size, step):  # the rows in double precision are never all in memory
+            result[first : first + step] = self._scale(indices.flat[first : first + step])
+        return result.reshape(*indices.shape, *self.shape[1:])
+
+    def _scale(self, rows: Any) -> np.ndarray:
         return ((self._array[rows] - self._mean) / self._spread).astype(self.dtype, copy=False)
 
 
@@ -251,9 +262,13 @@ def read_slices(array: Rowed, starts: np.ndarray, length: int) -> np.ndarray:
 
 def chunks(array: Any) -> Iterator[tuple[int, np.ndarray]]:
     """Yield stretches of rows that fit into memory, each with the number of its first row."""
-    step = max(1, STEP // max(1, array.dtype.itemsize * int(np.prod(array.shape[1:], dtype=np.int64))))
+    step = _count_fitting_rows(array)
     for first in range(0, len(array), step):
         yield first, array[first : first + step]
+
+
+def _count_fitting_rows(array: Rowed) -> int:
+    return max(1, STEP // max(1, array.dtype.itemsize * int(np.prod(array.shape[1:], dtype=np.int64))))
 
 
 def _state(file: Path | int) -> tuple[int, int]:

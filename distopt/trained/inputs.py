@@ -12,12 +12,14 @@ from scipy import sparse
 from distopt.datasets.cells import places
 from distopt.datasets.dataset import finite
 from distopt.datasets.encoding import Encoding
+from distopt.datasets.mapped import Lazy
 from distopt.datasets.tabular.frames import Frame
 from distopt.datasets.tabular.options import TableOptions
 from distopt.datasets.tabular.ratings import SIDES, column_of, identifiers
 from distopt.datasets.tabular.svmlight import padded
 from distopt.datasets.transforms.columns import ColumnEncoder
 from distopt.datasets.transforms.parsing import parse_new_rows
+from distopt.datasets.transforms.scaling import SinglePrecision
 from distopt.datasets.transforms.stored import restore_scaling
 from distopt.errors import DataError, listed
 
@@ -30,12 +32,12 @@ def dense(samples: Any, encoding: Encoding, shape: tuple[int, ...]) -> np.ndarra
         samples = samples.toarray()
     if encoder := ColumnEncoder.restore(encoding):
         samples = _encode_rows(samples, encoder, encoding)
-    x = finite(_shaped(_numbers(samples), shape), WHAT, "a value")
-    if x.max(initial=0) <= 1 and (x % 1).any():  # pixels that are scaled already
+    x = finite(samples if isinstance(samples, Lazy) else _shaped(_numbers(samples), shape), WHAT, "a value")
+    if encoding.brightest is not None and x.max(initial=0) <= 1 and (x % 1).any():  # pixels that are scaled already
         encoding = encoding._replace(brightest=None)
-    for transform in restore_scaling(encoding):
+    for transform in restore_scaling(encoding) or [SinglePrecision()]:
         x = transform.apply(x)
-    return np.asarray(x, np.float32)
+    return np.asarray(x[:], np.float32)
 
 
 def _encode_rows(samples: Any, encoder: ColumnEncoder, encoding: Encoding) -> Any:

@@ -277,7 +277,7 @@ def test_the_columns_that_an_error_offers_include_the_last(label, tmp_path):
 
 
 def test_a_feature_is_constant_only_if_all_chunks_agree(tmp_path, monkeypatch):
-    monkeypatch.setattr("distopt.datasets.transforms.columns.STEP", 1)
+    monkeypatch.setattr("distopt.datasets.mapped.STEP", 1)
     frame = pd.DataFrame({"late": [1.5] * 30 + [2.5] * 10, "flat": 1.5, "label": [0, 1] * 20})
     assert load("csv", file=save(frame, tmp_path / "t.csv")).told[0].endswith("; constant: flat")
 

@@ -21,6 +21,7 @@ from distopt.datasets.tabular.options import TableSpec
 from distopt.datasets.tabular.roles import Roles, roles_of
 from distopt.datasets.transforms.columns import ColumnEncoder
 from distopt.datasets.transforms.parsing import CellParser, Cells
+from distopt.datasets.transforms.preloading import Preloader
 from distopt.datasets.transforms.scaling import ColumnStandardizer, SinglePrecision, Standardizer
 from distopt.errors import DataError
 
@@ -69,7 +70,7 @@ def read(frames: Mapping[InputFile, Frame], spec: TableSpec, source: Source, not
         return data._replace(train=(train, data.train[1]), validation=(validation, data.validation[1]))
 
     scaling = ColumnStandardizer if options.standardize else SinglePrecision
-    return raw._replace(assemble=assemble, transforms=[ColumnEncoder, scaling])
+    return raw._replace(assemble=assemble, transforms=[ColumnEncoder, scaling, Preloader])
 
 
 def _parse_table(

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple, Protocol
 import numpy as np
 
 from distopt.errors import DataError
-from distopt.tasks.converted import aligned
+from distopt.tasks.alignment import aligned
 
 STEP = 1 << 24  # bytes that are looked at together
 

@@ -14,10 +14,10 @@ import jax.numpy as jnp
 import numpy as np
 
 from distopt.system.files import digest
+from distopt.tasks.alignment import ALIGNMENT, aligned  # noqa: F401
 from distopt.tasks.torch_modules import EagerModule, ExportedModule
 
 Arrays = Mapping[str, np.ndarray]
-ALIGNMENT = 64  # bytes; on a CPU, JAX uses an array that is aligned so without a copy
 Mode = Literal["train", "eval", "statistics"]  # of an eager call; the last gives the running statistics of its batch
 
 
@@ -123,13 +123,3 @@ class Converted:
         names = [name for name in self.module.arrays.frozen_params if self.frozen[name].dtype != jnp.bfloat16]
         changed = {name: aligned(self.frozen[name], jnp.bfloat16) for name in names}
         return replace(self, frozen={**self.frozen, **changed}) if names else self
-
-
-def aligned(array: np.ndarray, dtype: Any = None) -> np.ndarray:
-    """Return a contiguous copy that JAX can share."""
-    dtype = np.dtype(dtype or array.dtype)
-    room = np.empty(array.size * dtype.itemsize + ALIGNMENT, np.uint8)
-    start = -room.ctypes.data % ALIGNMENT
-    copy = room[start : start + array.size * dtype.itemsize].view(dtype).reshape(array.shape)
-    copy[...] = array
-    return copy

@@ -20,7 +20,8 @@ from distopt.schema.choices import packaged
 from distopt.settings import TEXT, Check, flat, list_of, number, one_of, or_null, problem, whole
 from distopt.system.files import hub, memory
 from distopt.system.files.untrusted import BROKEN, in_words, reason
-from distopt.tasks.converted import Arrays, ConversionError, Converted, aligned
+from distopt.tasks.alignment import aligned
+from distopt.tasks.converted import Arrays, ConversionError, Converted
 from distopt.tasks.torch_modules import parse_module
 
 NAMES = or_null(list_of(TEXT, "a list of names", least=1))

@@ -53,6 +53,7 @@ class ModuleSetup:
     extra_settings: Mapping[str, Any] = field(default_factory=dict)  # for a function that passes `**kwargs` on
     dtype: str = "float32"  # of the samples, without a loss
     loss: UserLoss | None = None  # None: it returns logits, and the kind of the data chooses the loss
+    is_tentative: bool = False  # it keeps defaults that a later setup replaces, so its failure is no error
 
 
 @dataclass(frozen=True, eq=False)

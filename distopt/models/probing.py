@@ -3,20 +3,25 @@
 import math
 import sys
 from collections.abc import Mapping, Sequence
-from functools import cache
+from contextlib import nullcontext, suppress
+from dataclasses import replace
+from functools import cache, partial
 from pkgutil import resolve_name
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
 
 from distopt import plugins
 from distopt.adapters import binding, layouts, lightning
-from distopt.adapters.frameworks import PYTORCH, CallConvention, Framework, ModelRequest, Probe
+from distopt.adapters.frameworks import PYTORCH, CallConvention, Framework, ModelRequest, ModuleSetup, Probe
 from distopt.adapters.losses import NoLossError, UnbuiltError
-from distopt.models.arguments import Builder
+from distopt.errors import listed
+from distopt.models.arguments import UNAMBIGUOUS, Builder
+from distopt.models.containers import Containers, Progress, choose_containers
 from distopt.models.conventions import has_validation_step, list_conventions
 from distopt.models.foreign import NEEDS_PYTORCH, UserModule, guard_model_code
 from distopt.plugins.process_group import ProcessGroupError, explaining_process_group
+from distopt.system import randomness
 from distopt.system.files.untrusted import reason
 from distopt.system.torch_version import describe_outdated_torch
 from distopt.tasks import Task
@@ -52,10 +57,42 @@ def adapt_module(name: str, module: UserModule, request: ModelRequest) -> Task |
             raise ValueError(f"it {problem}")
         if module.framework == PYTORCH and request.adapter.execution != "eager" and not request.is_collated:
             print(f"converting {module.module_type.__name__} with torch.export", file=sys.stderr, flush=True)
+        module = module._replace(containers=_choose_containers(module, request))
         framework: Framework = resolve_name(module.framework)(request)
         conventions = list_conventions(module, request, framework.has_channels_first)
         result = probe_conventions(framework, module, conventions)
         return result.model.noting(*_list_warnings(result, module, request), **_describe_convention(result))
+
+
+def _choose_containers(module: UserModule, request: ModelRequest) -> Containers:
+    """Return the types in which a module gets its lists and mappings."""
+    try:
+        given_types = module.bind_arguments(ModuleSetup(())).given_types
+    except Exception:  # a configuration class may refuse its defaults, or a container; any other error recurs
+        given_types = frozenset(map(type, module.settings.values()))
+    try_out = partial(_try_containers, module, request)
+    return choose_containers(try_out, given_types, prefers_plain=request.adapter.keep_defaults)
+
+
+def _try_containers(module: UserModule, request: ModelRequest, containers: Containers) -> Progress:
+    """Return how far a module comes with some containers, in the best of its conventions."""
+    module, progress = module._replace(containers=containers), Progress.UNBUILT
+    framework: Framework = resolve_name(module.framework)(request)
+
+    def construct(builder: Builder, random: Any) -> Any:
+        nonlocal progress
+        made = builder.build(random)
+        progress = Progress.BUILT
+        return made
+
+    for convention in list_conventions(module, request, framework.has_channels_first):
+        setup = replace(convention.setup, is_tentative=True)
+        with suppress(Exception):  # code of others may fail in any way
+            builder = module.bind_arguments(setup)
+            watched = builder._replace(build=partial(construct, builder))
+            _probe_convention(framework, watched, replace(convention, setup=setup))
+            return Progress.WORKS
+    return progress
 
 
 def probe_conventions(framework: Framework, module: UserModule, conventions: Sequence[CallConvention]) -> ProbeResult:
@@ -65,29 +102,39 @@ def probe_conventions(framework: Framework, module: UserModule, conventions: Seq
         ValueError: the most telling error, if none works.
     """
     setups = [*dict.fromkeys(convention.setup for convention in conventions)]
+    first_setup = next(setup for setup in setups if not setup.is_tentative)
     bind_arguments = cache(module.bind_arguments)
     pending = list(conventions)
     probes: dict[CallConvention, Probe] = {}
     failures: list[ProbeFailure] = []
 
-    def rank_convention(convention: CallConvention) -> tuple[bool, int, bool]:
-        """One output for two classes is the last resort of all, and misread channels are that of their setup."""
-        if probe := probes.get(convention):
-            return probe.has_single_output, setups.index(convention.setup), probe.misreads_channels
-        return False, setups.index(convention.setup), False
+    def rank_convention(convention: CallConvention) -> tuple[bool, bool, int, bool, bool]:
+        """One output for two classes is the last resort of all, and misread channels are that of their setup.
+
+        But a default of one output stays, and no default stays at the price of misread channels.
+        """
+        position, probe = setups.index(convention.setup), probes.get(convention)
+        if probe is None:
+            return False, False, position, False, False
+        is_single, misreads = probe.has_single_output, probe.misreads_channels
+        if convention.setup.is_tentative:
+            return False, misreads, position, is_single, misreads
+        return is_single, False, position, is_single, misreads
 
     while pending:
         convention = min(pending, key=rank_convention)
         builder = bind_arguments(convention.setup)
+        # A tentative setup leaves the generators alone: how many fail must not change the constants of another one.
+        seeding = randomness.seed_globals(0) if convention.setup.is_tentative else nullcontext()
         try:
-            with explaining_process_group():
+            with explaining_process_group(), seeding:
                 if convention in probes:
                     return ProbeResult(probes[convention].adapt(), convention, builder, failures)
                 probes[convention] = _probe_convention(framework, builder, convention)
         except Exception as error:  # code of others may fail in any way
             if convention in probes and not isinstance(error, ValueError | TypeError | ProcessGroupError):
                 raise
-            failure = _record_failure(error, convention, builder, convention in probes, convention.setup is setups[0])
+            failure = _record_failure(error, convention, builder, convention in probes, convention.setup is first_setup)
             failures.append(failure)
             pending = _select_remaining(pending, failure, probes)
     raise ValueError(_choose_message(failures, framework.request))
@@ -113,6 +160,8 @@ def _record_failure(
         message = str(error) if ends_setup else reason(error) + plugins.line_of(error)
         is_final = ends_setup and not setup.extra_settings
     is_final |= is_first_setup and isinstance(error, UnbuiltError)
+    if setup.is_tentative and not has_worked:
+        is_final = False
     return ProbeFailure(convention, builder, type(error), message, ends_setup, is_final)
 
 
@@ -132,13 +181,40 @@ def _select_remaining(
 
 def _choose_message(failures: Sequence[ProbeFailure], request: ModelRequest) -> str:
     """Return the final error if there is one, and else that of the likeliest setup, with what else might help."""
-    if failures[-1].is_final:
-        return _explain_setup(failures[-1:], request)
-    of_first_setup = [failure for failure in failures if failure.convention.setup is failures[0].convention.setup]
+    last = failures[-1]
+    if last.is_final and last.convention.setup.is_tentative:
+        return _explain_setup([last], request)
+    if last.is_final:
+        return _explain_setup([last], request) + _explain_defaults(failures, last, request)
+    first = next(failure for failure in failures if not failure.convention.setup.is_tentative)
+    of_first_setup = _select_setup(failures, first)
     message = _explain_setup(of_first_setup, request)
     if issubclass(of_first_setup[-1].error_type, ProcessGroupError):
         return message
-    return message + _suggest_alternatives(message, request)
+    return message + _explain_defaults(failures, first, request) + _suggest_alternatives(message, request)
+
+
+def _select_setup(failures: Sequence[ProbeFailure], one: ProbeFailure) -> list[ProbeFailure]:
+    return [failure for failure in failures if failure.convention.setup is one.convention.setup]
+
+
+def _explain_defaults(failures: Sequence[ProbeFailure], reported: ProbeFailure, request: ModelRequest) -> str:
+    """Return why a module fails with the defaults that may mean no size of the data, if that is another cause."""
+    if reported.convention.setup.loss:
+        return ""
+    with_defaults = [failure for failure in failures if _keeps_only_ambiguous(failure)]
+    if not with_defaults:
+        return ""
+    of_setup = _select_setup(failures, with_defaults[0])
+    known = {failure.message for failure in _select_setup(failures, reported)}
+    if all(failure.message in known for failure in of_setup):
+        return ""
+    kept = listed(f"{name}={value!r}" for name, value in with_defaults[0].builder.kept.items())
+    return f". With its default {kept}: {_explain_setup(of_setup, request)}"
+
+
+def _keeps_only_ambiguous(failure: ProbeFailure) -> bool:
+    return failure.convention.setup.is_tentative and failure.builder.kept.keys().isdisjoint(UNAMBIGUOUS)
 
 
 def _explain_setup(failures: Sequence[ProbeFailure], request: ModelRequest) -> str:

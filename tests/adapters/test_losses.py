@@ -222,7 +222,7 @@ class Tower:
 
 @pytest.mark.parametrize("given", [{"depth": 2}, {"config": {"depth": 2}}])
 def test_a_configuration_object_is_filled(given):
-    make, told, _ = arguments.builder(Tower, given, {"vocab_size": 7}, ["vocab_size"])
+    make, told, *_ = arguments.builder(Tower, given, {"vocab_size": 7}, ["vocab_size"])
     assert (make(None).config, told) == (TowerConfig(7, 2), "config.vocab_size=7 instead of 50000")
     with pytest.raises(ValueError, match=r"takes no model.config.dept; its arguments are vocab_size, depth"):
         arguments.builder(Tower, {"dept": 2}, {}, ())

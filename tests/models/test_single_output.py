@@ -45,6 +45,9 @@ def factory(shape, classes, end):
     return plain_task(lambda key: jax.random.normal(key, (5, 1)), lambda w, x: ENDS[end](x @ w), shape)
 
 
+STORED = Adapter(keep_defaults=False)
+
+
 class Sized(nn.Module):
     num_classes: int = 1
 
@@ -101,11 +104,12 @@ def test_one_output_is_refused_for_three_classes_and_after_a_softmax():
         build("Linen", end="softmax")
 
 
-def test_two_outputs_and_a_modules_own_loss_come_first():
-    """Earlier releases trained these modules so, and their stored runs are rebuilt by the same search."""
+def test_a_default_of_one_output_stays_and_a_modules_own_loss_comes_first():
     usual = Structure.usual((5,), 2, "classes")
-    sized = build("Sized", example=Example.of(usual._replace(unchanged=True), (X, Y)))
-    assert sized.initial[0]["Dense_0"]["kernel"].shape == (5, 2)
+    for example in (Example.of(usual._replace(unchanged=True), (X, Y)), Example.of(usual, (X, Y))):
+        assert build("Sized", example=example).initial[0]["Dense_0"]["kernel"].shape == (5, 1)
+        stored = models.build({"name": f"{__name__}:Sized"}, (5,), 2, adapter=STORED, example=example)
+        assert stored.initial[0]["Dense_0"]["kernel"].shape == (5, 2)
     assert dict(build("Hinge", example=Example.of(usual, (X, Y))).notes)["loss"] == "model(batch[0], batch[1])"
     assert dict(build("Sized", num_classes=1).notes)["loss"] == "binary cross-entropy"
 

@@ -20,12 +20,11 @@ from distopt.rules import Evaluated, Params
 from distopt.tasks import ModelState
 from distopt.training import building
 from distopt.training.evaluation.evaluator import Evaluator
-from distopt.training.pipeline import statistics
 from distopt.training.plan.experiment import Experiment
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.state import WorkerState
 from distopt.training.worker.worker_programs import Replica
-from distopt.trees import paths
+from distopt.trees import paths, pick
 
 WORKERS, WINDOW, ROUNDS, SEEDS, BETWEEN = 4, 10, 30, 1, 3
 RUN = ["model=resnet", "model.norm=batch", "optimizer=averaging", "local.learning_rate=0.01"]
@@ -80,7 +79,7 @@ def _evaluated_with(experiment: Experiment, which: str) -> Experiment:
 
 def by_name(state: ModelState) -> Mapping[str, jax.Array]:
     """Return the leaves of a model state, all of which are running statistics here."""
-    return statistics.pick(state, paths(state))
+    return pick(state, paths(state))
 
 
 def mean(trees: list) -> Params:

@@ -46,5 +46,5 @@ class Evaluated(NamedTuple):
     """What is evaluated and kept, if that is more than parameters."""
 
     params: Params
-    statistics: Mapping[str, jax.Array] | None = None  # that commits carried
+    statistics: Mapping[str, jax.Array] | None = None  # that commits carried; in gossip, those of each worker
     average: Params | None = None  # of the parameters, over the updates

@@ -5,6 +5,7 @@ from typing import Any, NamedTuple
 
 import jax
 
+from distopt.rules.evaluated import Statistic
 from distopt.rules.pytrees import Message, Params, Reply, State
 from distopt.topologies import Topology
 
@@ -34,6 +35,7 @@ class Rounds(NamedTuple):
     push_sum: bool = False  # messages are mass: what is sent leaves its worker, also while nothing arrives yet
     doubts: Needs = any_graph  # like `needs`, but its words are a warning, and the run goes ahead
     average: Callable[[State], Params] | None = None  # set by `evaluate.average`: from a worker's state, its own one
+    statistics: tuple[Statistic, ...] = ()  # set by distopt: the model's learnt state, which is read with the replicas
 
 
 class Meetings(NamedTuple):

@@ -25,6 +25,7 @@ from distopt.errors import ConfigError
 from distopt.records import ACCURACY, Kind
 from distopt.tasks import Task
 from distopt.training.pipeline import statistics
+from distopt.trees import pick
 from scripts.tools.processes import JOINED
 from tests.adapters import documented
 from tests.adapters.documented import FRAMEWORKS
@@ -130,7 +131,7 @@ def test_equinox_workers_with_other_numbers_of_steps_have_a_mean_of_their_statis
     assert task.refresh is not None
     step = jax.jit(lambda state: task.forward(params, state, (X, Y), jax.random.key(1))[1])
     names, first = statistics.list_running(task, (X, Y)), step(state)
-    workers = [statistics.pick(each, names) for each in (first, step(step(first)))]
+    workers = [pick(each, names) for each in (first, step(step(first)))]
     evaluated = statistics.put(state, jax.tree.map(lambda *each: sum(each) / 2, *workers))
     fresh = task.refresh(params, state, (X, Y))
     expected, found = (task.forward(params, each, (X, Y), None)[0] for each in (fresh, evaluated))
@@ -234,4 +235,4 @@ def test_the_vector_of_a_spectral_norm_is_learnt_state() -> None:
     for task in (linen_task(Spectral(), (6,)), nnx_task(spectral_nnx, (6,))):
         assert statistics.list_running(task, batch) == []
         (name,) = statistics.list_learnt(task, batch)
-        assert statistics.pick(task.initial[1], [name])[name].shape == (1, 3)
+        assert pick(task.initial[1], [name])[name].shape == (1, 3)

@@ -164,7 +164,7 @@ class WorkerLoop:
             is_done = commit.last or must_stop
             exchange_s = time.perf_counter() - computed
         if not self._has_failed.is_set():
-            self.client.finish(worker, sequence, state.params)
+            self.client.finish(worker, sequence, state)
         self.idle_states[worker] = state
         return sequence
 

@@ -28,16 +28,35 @@ class Held(NamedTuple):
     latest: dict[str, jax.Array]  # of every worker's last commit, with a leading axis n
     heard: jax.Array  # whether a worker has sent any; bool, shape (n,)
     share: jax.Array | None = None  # the weight of each, once it is heard; float32, shape (n,); None: all are equal
+    following: jax.Array | None = None  # the row of the next commit, if rows are those of the latest commits; int32
+
+
+def hold_initial(statistics: tuple[Statistic, ...], rows: int) -> Held:
+    """Return the statistics of so many workers before any commit, without the state of a rule."""
+    latest = {one.name: jnp.broadcast_to(one.array, (rows, *one.shape)) for one in statistics}
+    return Held((), latest, jnp.zeros(rows, bool))
+
+
+def cast_mean(mean: jax.Array, dtype: jnp.dtype) -> jax.Array:
+    """Return a mean in the type of its statistic. That of counts, such as numbers of batches, is rounded."""
+    return (mean if jnp.issubdtype(dtype, jnp.floating) else jnp.round(mean)).astype(dtype)
 
 
 def carrying(
-    optimizer: DistributedOptimizer, statistics: tuple[Statistic, ...], each: bool, weighted: bool = False
+    optimizer: DistributedOptimizer,
+    statistics: tuple[Statistic, ...],
+    each: bool,
+    weighted: bool = False,
+    recent: int | None = None,
+    shares: tuple[float, ...] = (),
 ) -> DistributedOptimizer:
     """Return the optimizer whose commits carry the statistics of the worker's model, at one byte more.
 
     What is evaluated is given the mean over the workers, or with `each` the statistics of each, where a worker without
     a commit counts with the mean of the others'. Before all commits that is the initial value. A commit whose
-    statistics are not finite is not finite. A `weighted` mean has the weights of the commits, `Commits.share`.
+    statistics are not finite is not finite. A `weighted` mean has the weights of the commits, `Commits.share`, or
+    else the fixed `shares`. With `recent`, the mean is over so many latest commits, whoever has made them: the last
+    commit of a sampled client may be of parameters that are long gone.
     """
     worker, server = optimizer.worker, optimizer.server
 
@@ -46,20 +65,24 @@ def carrying(
         return Sent(message, dict(window.statistics or {}), jnp.ones((), bool)), state
 
     def init(params: Params, workers: int) -> State:
-        latest = {one.name: jnp.broadcast_to(one.array, (workers, *one.shape)) for one in statistics}
-        return Held(
-            server.init(params, workers), latest, jnp.zeros(workers, bool), jnp.ones(workers) if weighted else None
-        )
+        held = hold_initial(statistics, recent or workers)._replace(rule=server.init(params, workers))
+        if weighted:
+            held = held._replace(share=jnp.array(shares) if shares else jnp.ones(len(held.heard)))
+        return held._replace(following=jnp.zeros((), jnp.int32)) if recent else held
 
     def update(commits: Commits, state: State, center: Params) -> Update:
         sent = commits.message
         inner = server.update(commits._replace(message=sent.rule), state.rule, center)
         norm = norms(sent.rule) if inner.norm is None else inner.norm
         norm = jnp.where(jnp.isfinite(norms(sent.statistics)), norm, jnp.nan)
-        # Beyond the end `at` drops the write.
-        row = jnp.where(sent.given & jnp.isfinite(norm), commits.worker, len(state.heard))
+        counts = sent.given & jnp.isfinite(norm)
+        row, following = commits.worker, None
+        if recent:
+            row = (state.following + jnp.cumsum(counts) - 1) % recent
+            following = (state.following + jnp.sum(counts)) % recent
+        row = jnp.where(counts, row, len(state.heard))  # beyond the end `at` drops the write
         latest = {name: held.at[row].set(sent.statistics[name], mode="drop") for name, held in state.latest.items()}
-        held = Held(inner.state, latest, state.heard.at[row].set(True, mode="drop"), state.share)
+        held = Held(inner.state, latest, state.heard.at[row].set(True, mode="drop"), state.share, following)
         if weighted and commits.share is not None:
             held = held._replace(share=state.share.at[row].set(commits.share, mode="drop"))
         return inner._replace(state=held, norm=norm)
@@ -74,13 +97,11 @@ def carrying(
                 mean = jnp.sum(jnp.where(weight, latest, 0), axis=0) / jnp.sum(counts)
             else:
                 mean = jnp.average(latest, axis=0, weights=counts * state.share)
-            if not jnp.issubdtype(latest.dtype, jnp.floating):
-                mean = jnp.round(mean)  # a number of batches
-            mean = mean.astype(latest.dtype)
+            mean = cast_mean(mean, latest.dtype)
             return jnp.where(known, latest, mean) if each else mean
 
         return {name: whole(latest) for name, latest in state.latest.items()}
 
     stale = optimizer.after_loss or "evaluations keep its last batch statistics, unless model.statistics=recompute"
     rules = optimizer.wrapped(server._replace(init=init, update=update), worker=worker._replace(commit=commit))
-    return rules._replace(carried=Carried(statistics, of, each), after_loss=stale)
+    return rules._replace(carried=Carried(statistics, of, each), after_loss=optimizer.after_loss if recent else stale)

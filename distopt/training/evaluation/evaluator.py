@@ -19,7 +19,7 @@ from distopt.training.evaluation.evaluation_budget import (
     with_whole_validation,
 )
 from distopt.training.evaluation.optimum import known
-from distopt.training.evaluation.replicas import Replicas, list_last_rounds, mean_replica, measure_consensus
+from distopt.training.evaluation.replicas import Replicas, list_last_rounds, measure_consensus, merged
 from distopt.training.evaluation.splits import (
     added_up,
     are_cheap,
@@ -53,7 +53,8 @@ class Evaluator:
     part of the training data: they are a function of the parameters, as everything else. Where commits carry them,
     they come with the parameters; with those of each worker a metric is the mean of its values with one and the other.
 
-    Where workers exchange with neighbours, the parameters have a leading axis of workers. Evaluated is their mean;
+    Where workers exchange with neighbours, the parameters and learnt state have a leading axis of workers. Evaluated
+    is their mean;
     `mean_replica_METRIC` and `worst_replica_METRIC` are the mean and the worst of the metric over single workers, or
     NaN where `evaluation_budget` leaves these out. `consensus_distance` is how far those that still train are from
     their mean, ((1/n) Σₖ ‖θᵏ − θ̄‖²)^½.
@@ -72,7 +73,8 @@ class Evaluator:
         self._ensemble = result is not None and result.members
         self._carried = experiment.method.optimizer.carried
         self._averages = experiment.spec.recipe.average is not None
-        self._each = bool(self._carried and self._carried.each) and not self._ensemble
+        self._gossip = bool(experiment.method.optimizer.peers)
+        self._each = bool(self._carried and self._carried.each) and not (self._ensemble or self._gossip)
         refreshes = bool(model_state) and statistics.are_recomputed(experiment.config, task)
         what = "member statistics" if self._ensemble else "statistics"
         fresh = statistics.compute_member_states if self._ensemble else statistics.compute_model_state
@@ -110,7 +112,6 @@ class Evaluator:
                 parts = self._norm, self._penalty, self._sums
                 self._whole = shared(experiment, "all sums", lambda: jax.jit(partial(in_one_call, *parts)), on=parts)
             self._batches = jax.device_put(statistics.batches(data, experiment.budget.batch_size)) if refreshes else ()
-        self._gossip = bool(experiment.method.optimizer.peers)
         self._last_rounds = list_last_rounds(experiment)
         each = self._gossip and experiment.spec.limits.evaluation.of_replicas
         self._replicas = Replicas(experiment, model_state, self._batches) if each else None
@@ -143,8 +144,8 @@ class Evaluator:
         training samples.
         """
         rows = []
-        params, given, average = found if isinstance(found, Evaluated) else (found, None, None)
-        replicas, params = params, mean_replica(params) if self._gossip else params
+        replicas, learnt_by_replica, _ = _split_result(found)
+        params, given, average = _split_result(merged(self._experiment.method.optimizer, found))
         apart = {CONSENSUS: measure_consensus(replicas, self._last_rounds >= update)} if self._gossip else {}
         members = len(jax.tree.leaves(params)[0]) if self._ensemble else 1
         state = self._state(params, members, given)
@@ -186,7 +187,7 @@ class Evaluator:
                 }
             )
         if self._replicas and (is_last or self._are_replicas_due(rows)):
-            states = self._replicas.states(replicas)
+            states = self._replicas.states(replicas, learnt_by_replica)
             for row, split in zip(rows, self._splits, strict=True):
                 row |= self._replicas.columns(self._measured(replicas, states, split, self._replicas.sums))
         return rows
@@ -279,3 +280,7 @@ def _ensemble(task: Task, members: Params, states: ModelState, batch: Batch) -> 
     outputs = jax.lax.map(lambda one: task.forward(one[0], one[1], batch, None)[0], (members, states))  # to save memory
     found = {MEMBER: jax.lax.map(lambda one: task.measure(one, batch), outputs)}
     return found | {prefix: task.measure(combine(outputs), batch) for prefix, combine in task.combine}
+
+
+def _split_result(result: Params | Evaluated) -> Evaluated:
+    return result if isinstance(result, Evaluated) else Evaluated(result)

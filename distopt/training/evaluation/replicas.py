@@ -1,12 +1,13 @@
 """What is measured of workers that exchange without a server: of the mean of their parameters, and of each of them."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import jax
 import jax.numpy as jnp
 import numpy as np
 
+from distopt.optimizers.parts.carried import cast_mean
 from distopt.records import MEAN_REPLICA, WORST_REPLICA
 from distopt.rules import DistributedOptimizer, Evaluated, Params, Rounds
 from distopt.tasks import ModelState, Sums, Task
@@ -14,13 +15,19 @@ from distopt.training.evaluation.splits import compile_sums
 from distopt.training.pipeline import statistics
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.program_cache import shared
-from distopt.trees import mean_rows, norms, repeated
+from distopt.trees import mean_rows, norms
 
 
 @jax.jit
 def mean_replica(replicas: Params) -> Params:
     """Return the mean of parameters with a leading axis of workers."""
     return mean_rows(replicas)
+
+
+@jax.jit
+def mean_state(learnt: Mapping[str, jax.Array] | None) -> dict[str, jax.Array] | None:
+    """Return the mean of learnt state with a leading axis of workers, if there is any."""
+    return {name: cast_mean(jnp.mean(rows, axis=0), rows.dtype) for name, rows in learnt.items()} if learnt else None
 
 
 @jax.jit
@@ -53,9 +60,9 @@ def merged(optimizer: DistributedOptimizer, result: Params | Evaluated) -> Param
     """Return what is kept of what is evaluated: of the parameters of workers without a server, their mean."""
     if optimizer.peers is None:
         return result
-    return (
-        result._replace(params=mean_replica(result.params)) if isinstance(result, Evaluated) else mean_replica(result)
-    )
+    if not isinstance(result, Evaluated):
+        return mean_replica(result)
+    return result._replace(params=mean_replica(result.params), statistics=mean_state(result.statistics))
 
 
 class Replicas:
@@ -75,11 +82,11 @@ class Replicas:
         if batches:
             self._refresh = shared(experiment, "member statistics", lambda: task.jit(each), on=task)
 
-    def states(self, replicas: Params) -> ModelState:
-        """Return the model state at the parameters of each worker."""
+    def states(self, replicas: Params, learnt: Mapping[str, Any] | None) -> ModelState:
+        """Return the model state at the parameters of each worker, with its own learnt state."""
         if self._refresh is not None:
-            return self._refresh(replicas, self._state, self._batches)
-        return repeated(self._state, len(jax.tree.leaves(replicas)[0]))
+            return self._refresh(replicas, self._state, self._batches, learnt)
+        return statistics.put(self._state, learnt or {}, len(jax.tree.leaves(replicas)[0]))
 
     def columns(self, measured: dict[str, Any] | None) -> dict[str, float]:
         """Return the mean and the worst of each metric over single workers.

@@ -90,8 +90,7 @@ class Experiment(NamedTuple):
         """What the method's rules are built from; None where a caller has put others in their place."""
         if not self.method.is_as_configured:
             return None
-        carried = self.method.optimizer.carried
-        return Source(self.spec.recipe, self.problem.layout, carried.statistics if carried else (), self.clock)
+        return Source(self.spec.recipe, self.problem.layout, self.method.optimizer.statistics, self.clock)
 
     @property
     def without_samples(self) -> "Experiment":

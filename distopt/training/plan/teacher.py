@@ -26,7 +26,7 @@ from distopt.tasks.converted import Converted
 from distopt.tasks.distillation import LESSONS
 from distopt.training.pipeline import statistics
 from distopt.training.plan import loading, origin
-from distopt.trees import Chunks, describe_rows, paths, unnamed
+from distopt.trees import Chunks, describe_rows, paths, pick, unnamed
 
 # settings that say which samples of a source are meant
 CHOSEN = ("name", "features", "label", "train_x", "train_y", "factory", "arguments", "validation_fraction")
@@ -213,7 +213,7 @@ def _members(teacher: Teacher, data: Dataset) -> dict[str, np.ndarray]:
     """Return the arrays with a leading axis of members; refuse those that are not of its model on these data."""
     task, name = _task(teacher, data), f"model={teacher.config['model']['name']}"
     params, state = task.initial
-    kept = state if task.eager else statistics.pick(state, _statistics(teacher, task, data))
+    kept = state if task.eager else pick(state, _statistics(teacher, task, data))
     trained = dict(zip(paths(params), (leaf.shape for leaf in jax.tree.leaves(params)), strict=True))
     besides = {f"{statistics.STATE}{key}": leaf.shape for key, leaf in kept.items()}
     used = {key: a for key, a in teacher.arrays.items() if key in besides or not key.startswith(statistics.STATE)}

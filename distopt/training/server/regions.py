@@ -24,7 +24,7 @@ SAVED = {"starts": "start", "states": "state", "sent": "sent"}, {"steps": "steps
 class Programs(NamedTuple):
     """What the server of a region does as a worker of the one above."""
 
-    commit: Callable[[Params, Params, Any, State], tuple[Any, State]]  # center after the last reply, and now
+    commit: Callable[[Params, Params, Any, State, Any], tuple[Any, State]]  # center after the last reply, and now
     adopt: Callable[[Reply, Params, Params, Any, State], tuple[Params, State]]
 
     @classmethod
@@ -32,8 +32,8 @@ class Programs(NamedTuple):
         """Compile the worker's half of the rules above."""
         rule = above.rules.worker
 
-        def commit(start: Params, end: Params, steps: Any, state: State) -> tuple[Any, State]:
-            return rule.commit(Window(start, end, steps), state)
+        def commit(start: Params, end: Params, steps: Any, state: State, statistics: Any) -> tuple[Any, State]:
+            return rule.commit(Window(start, end, steps, statistics=statistics), state)
 
         def adopt(reply: Reply, start: Params, end: Params, steps: Any, state: State) -> tuple[Params, State]:
             return rule.adopt(reply, Window(start, end, steps), state)
@@ -94,7 +94,9 @@ class Region:
         """Make a commit of what the region has learnt since it last adopted a reply."""
         self.steps = self.trips.since[self.number]
         self.sequence = self.sequence + 1
-        self.sent, self.state = self._programs.commit(self.start, self.server.center, np.int32(self.steps), self.state)
+        server, steps = self.server, np.int32(self.steps)
+        statistics = server.optimizer.carried and server.optimizer.carried.of(server.state)
+        self.sent, self.state = self._programs.commit(self.start, server.center, steps, self.state, statistics)
 
     @property
     def delivery(self) -> Delivery:

@@ -13,8 +13,6 @@ import numpy as np
 import pytest
 
 import distopt
-from distopt.launchers.ray.control.backend import Backend
-from distopt.launchers.ray.control.checkpointer import Checkpointer
 from distopt.launchers.ray.control.client import Client, Ended
 from distopt.launchers.ray.modes.gossip.pushed import history
 from distopt.launchers.ray.modes.gossip.pushed.client import PushClient
@@ -23,9 +21,9 @@ from distopt.launchers.ray.modes.gossip.pushed.protocol import InboxAddress, Pus
 from distopt.launchers.ray.transport import sockets
 from distopt.launchers.ray.transport.link import Link
 from distopt.launchers.ray.transport.shared_memory import Wire
-from distopt.runs.stops import SIGNALLED
 from distopt.training.worker.state import WorkerState
 from tests.launchers.ray.gossip import evaluated, replayed, same_center
+from tests.launchers.ray.interrupts import interrupt_at
 from tests.launchers.ray.thread_nodes import spread_actors
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete, assert_same
@@ -85,25 +83,6 @@ def assert_as_simulated(run, folder, words):
     assert_same(run.commits, virtual.commits, ["update", "worker", "sequence", "loss", "bytes_up", "bytes_down"])
     evals = run.evals[run.evals["update"].isin(virtual.evals["update"])]  # an interruption adds one
     assert_same(evals, virtual.evals, ["update", "samples", "loss", "consensus_distance"])
-
-
-def interrupt_at(patch, *updates):
-    """Have a checkpoint taken soon after each of some updates, and training end there."""
-    checkpointers = {}
-    create = Checkpointer.__init__
-    publish = Backend.publish
-
-    def note(checkpointer, backend, *parts):
-        create(checkpointer, backend, *parts)
-        checkpointers[backend] = checkpointer
-
-    def interrupt(backend, applied, began):
-        publish(backend, applied, began)
-        if applied.deliveries and applied.version in updates:
-            checkpointers[backend].request(then=SIGNALLED)
-
-    patch.setattr(Checkpointer, "__init__", note)
-    patch.setattr(Backend, "publish", interrupt)
 
 
 @pytest.mark.parametrize(
@@ -272,12 +251,12 @@ def test_a_history_holds_a_worker_back_rather_than_lose_the_last_complete_round(
     kept = history.History([0], wire, lead=2)
     kept.reserve_states()
     for number in (1, 2):
-        kept.add(0, number, states[number], is_whole=True)
+        kept.add(0, number, states[number].params, states[number])
     kept.advance(2)
     for number in (3, 4):
-        kept.add(0, number, states[number], is_whole=True)
+        kept.add(0, number, states[number].params, states[number])
     with futures.ThreadPoolExecutor() as threads:
-        too_far = threads.submit(kept.add, 0, 5, states[5], is_whole=True)
+        too_far = threads.submit(kept.add, 0, 5, states[5].params, states[5])
         futures.wait([too_far], timeout=0.1)
         kept.close()
     assert isinstance(too_far.exception(), Ended)

@@ -43,7 +43,7 @@ class Registered:
 
     def hand_in(self, worker: int, number: int) -> None:
         self.registry.store_replica(
-            worker, number, self.registry._params_wire.pack({"x": np.full(2, worker, np.float32)})
+            worker, number, self.registry._replica_wire.pack({"x": np.full(2, worker, np.float32)})
         )
 
     @property

@@ -158,7 +158,8 @@ class Pool:
                 return jax.tree.map(lambda leaf: leaf[own], self._devices.whole(tree))
 
             position = self._fleet.position
-            return rules.evaluate_replicas(select_rows(position.params), partial(select_rows, position.rule))
+            read_states, read_models = partial(select_rows, position.rule), partial(select_rows, position.model)
+            return rules.evaluate_replicas(select_rows(position.params), read_states, read_models)
         needed = central.center, central.state if rules.keeps_more else ()
         return self._devices.whole(rules.evaluated(*_row(needed, np.int32(run))))
 

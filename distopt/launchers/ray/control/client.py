@@ -17,7 +17,7 @@ from distopt.launchers.ray.transport.link import Link
 from distopt.launchers.ray.transport.probe import probe_link
 from distopt.launchers.ray.transport.shared_memory import DOWN, KEPT, UP, Wire, spills
 from distopt.records import Row
-from distopt.rules import Params, Reply
+from distopt.rules import Reply
 from distopt.system.files.scratch import Scratch
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import shapes
@@ -197,7 +197,7 @@ class Client:
         """
         raise NotImplementedError
 
-    def finish(self, worker: int, sequence: int, params: Params) -> None:
+    def finish(self, worker: int, sequence: int, state: WorkerState) -> None:
         """Wait until a worker's last commit has arrived."""
         if pending := self.pending.pop(worker, None):
             pending()

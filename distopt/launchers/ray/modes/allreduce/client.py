@@ -25,7 +25,7 @@ from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.launchers.ray.transport.collective import Group, require_reachable
 from distopt.launchers.ray.transport.link import Link
 from distopt.launchers.ray.transport.shared_memory import make_zeros
-from distopt.rules import Message, Params, Reply, Update
+from distopt.rules import Message, Reply, Update
 from distopt.system.files.scratch import NoRoom
 from distopt.training.server.messages import Delivery, is_finite_commit
 from distopt.training.worker.batches import Itinerary
@@ -147,9 +147,9 @@ class AllReduceClient(Client):
         local_state = np.array(pack_state()) if self._announces_states else None
         return self._coordinator.announce_commit(commit, completed, local_state)
 
-    def finish(self, worker: int, sequence: int, params: Params) -> None:
+    def finish(self, worker: int, sequence: int, state: WorkerState) -> None:
         """Wait for the last exchange, and take part in the rounds of those that are not done yet."""
-        super().finish(worker, sequence, params)
+        super().finish(worker, sequence, state)
         self._join_remaining_rounds()
 
     def _join_remaining_rounds(self) -> None:

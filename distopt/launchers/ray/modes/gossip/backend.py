@@ -14,7 +14,7 @@ from distopt.rules import DistributedOptimizer, Params
 from distopt.rules.windows import count
 from distopt.runs.stops import Cause, Stop
 from distopt.training.building import peered
-from distopt.training.evaluation.replicas import mean_replica
+from distopt.training.evaluation.replicas import merged
 from distopt.training.server.ledger import Ledger, ledger
 from distopt.training.server.messages import Applied
 
@@ -62,7 +62,7 @@ class Registry(Backend):
     @serves(RegistryApi.fetch_mean_replica)
     def fetch_mean_replica(self, index: int) -> Params:
         """Return the mean of the replicas in a snapshot."""
-        return jax.tree.map(np.asarray, mean_replica(self.journal.snapshots.peek(index)))
+        return jax.tree.map(np.asarray, merged(self.rules, self.journal.snapshots.peek(index)))
 
     def _is_done(self, worker: int) -> bool:
         return self.server.applied[worker] >= self.server.ends[worker]
@@ -126,10 +126,6 @@ class Registry(Backend):
         named = {str(worker): params for worker, params in replicas.items()}
         numbers = {"server": self.server.save()[1], "replicas": [*named], "vanished": sorted(vanished)}
         return {"replicas": named}, numbers
-
-    def describe_arrays(self, numbers: Numbers) -> Arrays:
-        """Return the shapes of what `save` returned."""
-        return self.save()[0] | {"replicas": dict.fromkeys(numbers["replicas"], self.server.center)}
 
     def load(self, arrays: Arrays, numbers: Numbers) -> None:
         """Restore the counts."""

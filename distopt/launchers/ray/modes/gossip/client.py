@@ -1,6 +1,7 @@
 """A worker's half of gossip in rounds: it takes turns, and messages lie in the registry's slots."""
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import NamedTuple
 
 import jax
@@ -10,9 +11,10 @@ import numpy as np
 from distopt.launchers.ray.control.client import Client, ClientParts, Ended, make_state_wire
 from distopt.launchers.ray.modes.gossip.peers import MessageBuffers
 from distopt.launchers.ray.modes.gossip.protocol import Parcel, RegistryApi
+from distopt.launchers.ray.modes.gossip.replicas import make_initial_replica, select_replica
 from distopt.launchers.ray.transport.channel import Channel
 from distopt.launchers.ray.transport.shared_memory import Wire, make_zeros
-from distopt.rules import Message, Params, Reply, Rounds
+from distopt.rules import Evaluated, Message, Params, Reply, Rounds
 from distopt.rules.peering import Peering
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import Shapes, shapes
@@ -25,7 +27,7 @@ from distopt.trees import norms
 class WindowStart(NamedTuple):
     """Where a worker was before a window."""
 
-    params: Params
+    replica: Params | Evaluated
     has_state: bool  # whether its whole state is kept
     state_payload: np.ndarray | None  # that state, if it goes to the registry by value
 
@@ -42,7 +44,8 @@ class MixingClient(Client):
         self._registry = RegistryApi(self._channel.link)
         self._buffers = MessageBuffers(self._peering, self._shapes)
         self._measure_norm = compile_norm(rules.decode, self._shapes)
-        self._params_wire = Wire(self._shapes.params)
+        self._select_replica = partial(select_replica, parts.experiment.method.optimizer)
+        self._replica_wire = Wire(make_initial_replica(parts.experiment.method.optimizer, self._shapes.params))
         self._mix = make_mixer(rules, self._shapes)
         message = make_zeros(self._shapes.message)
         for count in list_message_counts(self._peering, parts.experiment.budget.windows, self._workers):
@@ -83,7 +86,7 @@ class RoundClient(MixingClient):
         """Give the registry a worker's whole state, for whoever replaces the worker."""
         has_state = self._keeps_states or (self._has_state_slots and self._channel.slots is not None)
         payload = self._write_local_state(state, worker, sequence) if has_state else None
-        self._window_starts[worker] = WindowStart(state.params, has_state, payload)
+        self._window_starts[worker] = WindowStart(self._select_replica(state), has_state, payload)
 
     def exchange(self, commit: Delivery, finished: FinishedWindow) -> tuple[WorkerState, bool]:
         """Publish the worker's message, wait for its turn, and mix it with those of the neighbours."""
@@ -93,13 +96,13 @@ class RoundClient(MixingClient):
         self._write_message(worker, commit.sequence, finished.message)
         permit = self._registry.request_turn(commit, window_start.state_payload)
         if permit.turn is None:
-            self.finish(worker, commit.sequence - 1, window_start.params)
+            self._send_replica(worker, commit.sequence - 1, window_start.replica)
             raise Ended
         buffer = (commit.sequence - self._peering.lag) % self._buffers.count
         others = [self._read_buffer(neighbour, buffer) for neighbour in permit.turn.workers[1:]]
         state = self._adopt_mix(finished, others, permit.turn)
         if permit.is_evaluated:
-            self.finish(worker, commit.sequence, state.params)
+            self.finish(worker, commit.sequence, state)
         return state, permit.must_stop
 
     def _write_message(self, worker: int, sequence: int, message: Message) -> None:
@@ -111,9 +114,12 @@ class RoundClient(MixingClient):
         else:
             self._registry.write_messages(self._sender, worker, sequence, [Parcel(worker, buffer, wire.pack(message))])
 
-    def finish(self, worker: int, sequence: int, params: Params) -> None:
-        """Send a worker's parameters after a round that is evaluated, or after its last one."""
-        self._registry.store_replica(worker, sequence, self._params_wire.pack(params))
+    def finish(self, worker: int, sequence: int, state: WorkerState) -> None:
+        """Send a worker's replica after a round that is evaluated, or after its last one."""
+        self._send_replica(worker, sequence, self._select_replica(state))
+
+    def _send_replica(self, worker: int, sequence: int, replica: Params | Evaluated) -> None:
+        self._registry.store_replica(worker, sequence, self._replica_wire.pack(replica))
 
 
 def make_mixer(rules: Rounds, shapes: Shapes) -> Callable[[Message, list[Message], np.ndarray], Reply]:

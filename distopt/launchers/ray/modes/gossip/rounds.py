@@ -11,6 +11,7 @@ from distopt.launchers.ray.control.gate import wait_until
 from distopt.launchers.ray.modes.gossip.backend import Registry
 from distopt.launchers.ray.modes.gossip.peers import MessageBuffers
 from distopt.launchers.ray.modes.gossip.protocol import Parcel, Permit, RegistryApi
+from distopt.launchers.ray.modes.gossip.replicas import make_initial_replica, select_replica
 from distopt.launchers.ray.protocol import Assignment, SenderId, ServerSetup
 from distopt.launchers.ray.remote import serves
 from distopt.launchers.ray.transport.channel import Endpoint
@@ -33,7 +34,7 @@ class RoundRegistry(Registry):
     def __init__(self, parts: ServerParts) -> None:
         super().__init__(parts)
         setup = parts.setup
-        self._params_wire = Wire(setup.shapes.params)
+        self._replica_wire = Wire(make_initial_replica(self.rules, setup.shapes.params))
         self._buffers = MessageBuffers(self.server.peering, setup.shapes)
         slot_sizes = self._buffers.list_slot_sizes(Wire(setup.slot_shapes))
         self._files = Slots.create(setup.workers, *slot_sizes)
@@ -57,7 +58,7 @@ class RoundRegistry(Registry):
         """Take the initial parameters."""
         self._slots.drop_names(self._files)
         for replicas in self._replicas:
-            replicas[0] = center
+            replicas[0] = make_initial_replica(self.rules, center)
 
     def keep_local_state(self, commit: Delivery, local_state: np.ndarray) -> None:
         """Keep a worker's state, which is that from before the commit's window."""
@@ -111,7 +112,7 @@ class RoundRegistry(Registry):
     def store_replica(self, worker: int, round_number: int, payload: np.ndarray) -> None:
         """Take a worker's parameters after a round."""
         if round_number not in self._replicas[worker]:
-            self._replicas[worker][round_number] = self._params_wire.read(np.array(payload))
+            self._replicas[worker][round_number] = self._replica_wire.read(np.array(payload))
         self._complete_snapshots()
         if self._is_done(worker):
             self.server.done.add(worker)
@@ -215,6 +216,11 @@ class RoundRegistry(Registry):
         delayed_senders = range(self.setup.workers) if self.server.peering.lag else ()
         return arrays | {"mail": [self._slots.get(UP, worker, 0) for worker in delayed_senders]}, numbers
 
+    def describe_arrays(self, numbers: Numbers) -> Arrays:
+        """Return the shapes of what `save` returned."""
+        replica = make_initial_replica(self.rules, self.server.center)
+        return self.save()[0] | {"replicas": dict.fromkeys(numbers["replicas"], replica)}
+
     def load(self, arrays: Arrays, numbers: Numbers) -> None:
         """Restore what `save` returned."""
         super().load(arrays, numbers)
@@ -230,5 +236,5 @@ class RoundRegistry(Registry):
         """Let workers continue from their saved states."""
         for name, state in self.local_states.save(self.server.applied).items():
             worker = int(name)
-            self._replicas[worker] = {self.version: cast(WorkerState, state).params}
+            self._replicas[worker] = {self.version: select_replica(self.rules, cast(WorkerState, state))}
             self._restored[worker] = self._make_assignment(worker, self.version)

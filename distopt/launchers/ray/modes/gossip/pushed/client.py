@@ -28,7 +28,7 @@ from distopt.launchers.ray.remote import serves
 from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.launchers.ray.transport.link import Link
 from distopt.records import Row
-from distopt.rules import Message, Params
+from distopt.rules import Message
 from distopt.rules.peering import Heard
 from distopt.training.server.ledger import list_committers, make_turn
 from distopt.training.server.messages import Delivery
@@ -44,7 +44,7 @@ class PushClient(MixingClient):
     def __init__(self, parts: ClientParts) -> None:
         super().__init__(parts)
         self._registry = PushRegistryApi(self._channel.link)
-        lead = choose_lead(self._params_wire.buffer_bytes, self._peering.lag)
+        lead = choose_lead(self._replica_wire.buffer_bytes, self._peering.lag)
         self._history = History(self._workers, self.state_wire, lead)
         if self._always_keeps_states:
             self._reserve_states()
@@ -110,7 +110,7 @@ class PushClient(MixingClient):
             others = [self._receive_message(sender, number - self._peering.lag) for sender in turn.workers[1:]]
             state = self._adopt_mix(finished, others, turn)
             commit = commit._replace(has_state=self._keeps_states)
-            self._history.add(worker, number, state, is_whole=commit.has_state)
+            self._history.add(worker, number, self._select_replica(state), state if commit.has_state else None)
         except Ended:
             self._wait_for_uploads()
             raise
@@ -137,7 +137,7 @@ class PushClient(MixingClient):
             return self._read_buffer(sender, number % self._buffers.count)
         return self._buffers.wire.read(self._inbox.wait_for(sender, number))
 
-    def finish(self, worker: int, sequence: int, params: Params) -> None:
+    def finish(self, worker: int, sequence: int, state: WorkerState) -> None:
         """Wait until all workers are done, so that the snapshots take no bandwidth from them."""
         self._wait_for_uploads()
 

@@ -50,19 +50,19 @@ class History:
             shape = self._lead + 1, self._state_wire.buffer_bytes
             self._states = {worker: scratch.empty(shape) for worker in self.workers}
 
-    def add(self, worker: int, round_number: int, state: WorkerState, *, is_whole: bool) -> None:
-        """Keep a worker's replica or its whole state, once it is within the lead; raises Ended after `close`."""
-        replica = jax.device_get(state.params)
+    def add(self, worker: int, round_number: int, replica: Params, state: WorkerState | None) -> None:
+        """Keep a worker's replica and any whole state, once it is within the lead; raises Ended after `close`."""
+        replica = jax.device_get(replica)
         with self._changed:
             self._changed.wait_for(lambda: self._is_closed or round_number <= self._complete + self._lead)
             if self._is_closed:
                 raise Ended
             self._replicas[worker][round_number] = replica
-        if is_whole and self._state_wire.payload_bytes:
+        if state is not None and self._state_wire.payload_bytes:
             self._state_wire.write(state, self.get_state(worker, round_number))
 
     def get_replica(self, worker: int, round_number: int) -> Params:
-        """Return a worker's parameters after a round."""
+        """Return a worker's replica after a round."""
         return self._replicas[worker][round_number]
 
     def get_state(self, worker: int, round_number: int) -> np.ndarray:

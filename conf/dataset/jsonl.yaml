@@ -6,6 +6,7 @@ features: null  # list of columns; null: all but the label, identifiers and free
 categorical: null  # list of further columns to one-hot encode; false: not even those that the file declares categorical
 label: null  # name or position of the column with the class; with kind=labels also a list; null: label, target, class, y, or the only one that can be
 index_col: null  # column that only names the rows; null: a first column without a name; false: there is none
+encoding: auto  # such as utf-8, cp1252 or shift_jis
 clean: true  # impute missing values, one-hot encode categories, read formatted numbers, merge spellings; false: numeric columns only
 standardize: true  # shift and scale each feature to mean 0 and standard deviation 1 over the training part; one-hot and other features of 0 and 1 stay as they are
 text: null  # column of documents, whose bytes are the tokens of a language model; for model=hf, of its texts

@@ -51,5 +51,6 @@ def _read_for_tokenizer(spec: TableSpec, tokenizer: Tokenizer, source: Source, n
         return texts.read(spec, tokenizer, source, notes)
     may_be_records = tokenizer.template is not None and options.text is None
     if may_be_records and (fields := instructions.fields_of(documents.outline(file, options), spec)):
+        documents.note_reading({each: documents.outline(each, options) for each in spec.files}, notes)
         return instructions.read(spec, fields, tokenizer, notes)
     return documents.read(spec, tokenizer, notes)

@@ -33,6 +33,11 @@ def scaled_indicators(config: Mapping[str, Any]) -> bool:
     return is_older(config, than="0.8")
 
 
+def trusted_quotes(config: Mapping[str, Any]) -> bool:
+    """Return whether a run took every quotation mark at the start of a cell for quoting, whatever it enclosed."""
+    return is_older(config, than="0.12")
+
+
 def scale_indicators(
     mean: np.ndarray, std: np.ndarray, remaining_mean: np.ndarray, remaining_std: np.ndarray
 ) -> tuple[np.ndarray, np.ndarray]:

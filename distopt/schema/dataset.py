@@ -203,7 +203,7 @@ SETTINGS = {
     "dataset.encoding": Setting(
         PROBLEM,
         Check("auto, or an encoding such as utf-8 or cp1252", lambda v: v == "auto" or _is_encoding(v)),
-        by_choice={**each(DELIMITED, "utf-8"), "text": "raw"},
+        by_choice={**each(DELIMITED, "utf-8"), "text": "raw", "jsonl": "auto"},
         text=Text.NAME,
         check_by_choice={"text": Check("auto, raw, or an encoding", lambda v: v in ("auto", "raw") or _is_encoding(v))},
     ),

@@ -1,8 +1,6 @@
 """A printed remedy passes a real shell and Hydra, and gives its setting the value that was meant."""
 
-import os
 import shlex
-import subprocess
 from pathlib import Path
 
 import pytest
@@ -14,6 +12,7 @@ from omegaconf import OmegaConf
 from distopt.config import compose
 from distopt.schema.spelling import spell_override, spell_remedy
 from distopt.system.terminal import printable
+from tests.config.pasting import paste
 
 AWKWARD = [
     *("owner's zip code", 'the "best" one', "'both\" kinds", "a,b", " padded ", "[1]", "{a:b}", "f(x)", "a=b", "~x"),
@@ -21,12 +20,6 @@ AWKWARD = [
     *("back\\slash", "end\\", 'x\\"', "${seed}", "\\${seed}", "two\nlines", "tab\there", "it's\r\n\\n1", "\u2028"),
     *("null", "True", "nan", "-inf", "007", "1_000", "1.10", "-1", "1e3", "1E-3", ".5", "range(3)", "-", "a:b", ""),
 ]
-
-
-def paste(line: str) -> list[str]:
-    """Return the arguments that a program gets from a shell."""
-    printed = subprocess.run(["bash", "-c", f"printf '%s\\0' {line}"], capture_output=True, check=True).stdout
-    return [os.fsdecode(word) for word in printed.split(b"\0")[:-1]]
 
 
 def read(override: str) -> object:

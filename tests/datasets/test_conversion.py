@@ -158,7 +158,7 @@ def test_a_run_trains_on_it_as_in_memory(tmp_path: Path, cache: Path, monkeypatc
     ("column", "value", "message"),
     [
         ("count", "1e39", "column count has 1e+39, which is beyond float32"),
-        ("note", '"', "cannot be read as csv (EOF inside string starting at row 58)"),
+        ("note", '"', "cannot be read as csv (line 59: a quotation mark is never closed; close or remove it)"),
         ("note", "x,x", "cannot be read as csv (Expected 10 fields in line 59, saw 11"),
     ],
 )

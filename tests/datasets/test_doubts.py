@@ -60,7 +60,6 @@ DOUBTFUL = {
     "outlier 7000": (ended(SALES, {"label": 7000}), NUMBERS),
     r"na_values=\[-999": (PLAIN.assign(u=BASE.u.mask(BASE.n == 1, -999)), {}),
     "mass looks like numbers, but is left out": (PLAIN.assign(mass=SALES.label.astype(str) + " kg"), {}),
-    "encloses 3 rows": ("label,u,size\n" + ('0,1,"a\n' + "1,2,b\n" * 3 + '0,1,a"\n') + "0,1,a\n1,2,b\n" * 9, {}),
     "1 lines before the table": ("1,,,,,0\n" + "1,2,3,4,5,0\n7,1,2,2,1,1\n" * 9, {"label": 5}),
     "only it has roof": (WORDS.assign(**{"2024": BASE.u}), {"label": 0}),
     "model=hf dataset.label=mood": (

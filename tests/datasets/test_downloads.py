@@ -1,7 +1,6 @@
-"""Downloads from a server on loopback: progress, slow mirrors, and resuming."""
+"""Downloads from a server on loopback."""
 
 import hashlib
-import itertools
 import threading
 from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -12,25 +11,25 @@ import pytest
 from distopt.datasets.builtin import downloads
 from distopt.errors import DataError
 
-CONTENT = np.random.default_rng(0).bytes(4000)
+CONTENT = np.random.default_rng(0).bytes(200_000)
+ANSWERS = {"good": CONTENT, "unsized": CONTENT, "cut": CONTENT[:1000], "wrong": CONTENT[::-1]}
 
 
 class Mirror(BaseHTTPRequestHandler):
-    """Its path says how it behaves: good, gone, cut after 1,000 bytes, or rangeless."""
+    """Its path names one of `ANSWERS`; any other file is gone."""
 
     def do_GET(self):
         kind = self.path.strip("/")
-        offset = int(self.headers.get("Range", "0").removeprefix("bytes=").strip("-"))
-        self.server.requests.append((kind, offset))
-        offset = 0 if kind == "rangeless" else offset
+        self.server.requests.append(kind)
         with suppress(ConnectionError):
-            if kind == "gone" or offset >= len(CONTENT):
-                self.send_error(404 if kind == "gone" else 416)
+            if kind not in ANSWERS:
+                self.send_error(404)
                 return
-            self.send_response(206 if offset else 200)
-            self.send_header("Content-Length", str(len(CONTENT) - offset))
+            self.send_response(200)
+            if kind != "unsized":
+                self.send_header("Content-Length", str(len(CONTENT)))
             self.end_headers()
-            self.wfile.write(CONTENT[offset : 1000 if kind == "cut" else None])
+            self.wfile.write(ANSWERS[kind])
 
     def log_message(self, *_):
         pass
@@ -38,7 +37,7 @@ class Mirror(BaseHTTPRequestHandler):
 
 @pytest.fixture
 def download(tmp_path, monkeypatch):
-    """A function that gets the file from some mirrors, and returns all requests so far with their offsets."""
+    """A function that gets the file from some mirrors, and returns those that were asked."""
 
     def download_from(*kinds):
         urls = [f"http://127.0.0.1:{server.server_port}/{kind}" for kind in kinds]
@@ -47,8 +46,6 @@ def download(tmp_path, monkeypatch):
         return server.requests
 
     monkeypatch.setenv("no_proxy", "127.0.0.1")
-    monkeypatch.setattr(downloads, "BLOCK_BYTES", 500)
-    monkeypatch.setattr(downloads, "monotonic", itertools.count(step=downloads.REPORT_S).__next__)
     with HTTPServer(("127.0.0.1", 0), Mirror) as server:
         server.requests = []
         threading.Thread(target=server.serve_forever, args=[0.01]).start()
@@ -56,31 +53,19 @@ def download(tmp_path, monkeypatch):
         server.shutdown()
 
 
-def test_a_download_is_announced_and_shows_its_progress(download, capsys, monkeypatch):
-    monkeypatch.setattr(downloads, "SLOW_RATE", 30)
-    assert download("good", "gone") == [("good", 0)]
+def test_a_download_is_announced_and_shows_its_progress(download, capsys):
+    assert download("good", "gone") == ["good"]
     printed = capsys.readouterr()
-    announcement, progress, *_ = printed.err.splitlines()
-    assert announcement.startswith("downloading data from 127.0.0.1")
-    assert progress == f"  500 bytes of {downloads.in_words(4000)}, at 33 bytes/s"
+    assert printed.err.startswith("downloading data from 127.0.0.1")
+    assert "200k/200k" in printed.err.splitlines()[-1]
     assert printed.out == ""
 
 
-def test_a_slow_mirror_is_left_and_taken_up_again_if_no_other_is_faster(download):
-    assert download("good", "gone", "other") == [("good", 0), ("gone", 500), ("other", 500), ("good", 1000)]
+def test_the_first_mirror_with_the_right_file_counts(download):
+    assert download("gone", "cut", "wrong", "unsized", "good") == ["gone", "cut", "wrong", "unsized"]
 
 
-@pytest.mark.parametrize("kind", ["good", "rangeless"])
-def test_a_broken_download_resumes(download, tmp_path, kind):
-    with pytest.raises(DataError, match="the connection ended after 1000 bytes"):
-        download("cut")
-    assert not (tmp_path / "data").exists()
-    assert download(kind) == [("cut", 0), (kind, 1000)]
-
-
-@pytest.mark.parametrize(
-    ("kept", "offsets"), [(b"wrong", [5, 0]), (CONTENT, [4000]), (2 * CONTENT, [8000, 0])], ids=["bad", "all", "long"]
-)
-def test_kept_bytes_count_only_if_they_are_right(download, tmp_path, kept, offsets):
-    (tmp_path / "data.part").write_bytes(kept)
-    assert [offset for _, offset in download("good")] == offsets
+def test_a_failed_download_tells_each_answer_and_leaves_nothing(download, tmp_path):
+    with pytest.raises(DataError, match=r"404.*wrong SHA-256 \w+ of 1.0 kB.*wrong SHA-256 \w+ of 200.0 kB"):
+        download("gone", "cut", "wrong")
+    assert not list(tmp_path.iterdir())

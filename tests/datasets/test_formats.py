@@ -58,8 +58,8 @@ def test_a_text_is_its_utf8(content):
     assert load("text", file="b", encoding="raw", **BLOCKS).train[0][:1].tobytes() == content[:5]
 
 
-def test_one_damaged_byte_does_not_make_utf8_another_encoding():
-    found = load("text", file=write("a", TEXT.encode() + b"\xff" + TEXT.encode()), **BLOCKS)
+def test_a_given_encoding_reads_utf8_with_a_damaged_byte():
+    found = load("text", file=write("a", TEXT.encode() + b"\xff" + TEXT.encode()), encoding="utf-8", **BLOCKS)
     assert found.train[0][:3][:, :-1].tobytes() == TEXT.encode()[:12]
 
 

@@ -99,9 +99,10 @@ def test_hashes_are_cached_and_survive_a_damaged_or_unwritable_cache(scanned, mo
 
 def test_a_long_scan_shows_its_progress(scanned, monkeypatch, capsys):
     monkeypatch.setattr(scans, "QUIET_S", 0)
-    monkeypatch.setattr(scans, "INTERVAL_S", 0)
     digest.of_file("*.bin")
-    assert capsys.readouterr().err.splitlines()[-1] == "hashing *.bin (once): 100 % of 4272 bytes, 0 s left"
+    shown = capsys.readouterr().err.splitlines()[-1]
+    assert shown.startswith("hashing *.bin (once): 100%")
+    assert "4.27k/4.27k" in shown
 
 
 def test_shapes_need_no_scan_if_the_vocabulary_is_given(scanned):

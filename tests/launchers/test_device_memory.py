@@ -93,7 +93,7 @@ def test_a_worker_checks_the_gpu_that_it_gets(tmp_path, monkeypatch):
     monkeypatch.setattr(capacity, "read_device_limit", lambda: 1000)
     run = distopt.run("model=logistic workers=1 steps=2", output=tmp_path)
     assert run.status == "failed"
-    assert "of GPU memory, and a process has 1000 bytes" in run.info["reason"]
+    assert "of GPU memory, and a process has 1.0 kB" in run.info["reason"]
 
 
 @pytest.mark.threads

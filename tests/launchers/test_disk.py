@@ -115,7 +115,7 @@ def check(monkeypatch, folder, free_bytes, settings="", total_bytes=10**12):
 def test_reported_free_space_only_warns(tmp_path, monkeypatch, launcher):
     settings = f"launcher={launcher} checkpoint.every=5"
     (warning,) = check(monkeypatch, tmp_path, 0, settings)
-    assert "307240 bytes for model" in warning
+    assert "307.2 kB for model" in warning
     assert "checkpoints without room are skipped" in warning
     assert check(monkeypatch, tmp_path, 10**9, settings) == []
 
@@ -132,7 +132,7 @@ def test_a_killed_run_resumes_in_the_room_that_it_still_holds(tmp_path, monkeypa
     monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=0, total=10**12))
     experiment = outline(validate(compose(f"{TASK} launcher=sim output={tmp_path}")))
     (warning,) = disk.check(experiment.with_settings({"resume": str(tmp_path)}))
-    assert "the disk has 307240 bytes" in warning
+    assert "the disk has 307.2 kB" in warning
 
 
 def test_output_and_scratch_files_on_one_disk_count_together(tmp_path, monkeypatch):

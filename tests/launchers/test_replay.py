@@ -11,7 +11,7 @@ import distopt
 from distopt.cli import main
 from distopt.errors import ResultsError
 from distopt.launchers.replay import differences
-from distopt.launchers.trace import Trace
+from distopt.launchers.trace import Trace, read
 from distopt.records import Event
 from distopt.rules import ASYNCHRONOUS
 from distopt.rules.message_sizes import Traffic
@@ -102,6 +102,35 @@ def test_a_file_that_holds_no_order_is_refused_before_anything_starts(tmp_path: 
     with pytest.raises(ResultsError, match=r"launcher\.trace"):
         replayed(tmp_path / "results", trace)
     assert not (tmp_path / "results").exists()
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        b"Worker,Steps ,Time_s\n0,2,0.25\n1,3,1.5\n",
+        b"worker;steps;time_s\r\n0;2;0,25\r\n;;\r\n1;3;1,5\r\n;;\r\n",
+        "Order of commits\n\nnote\tworker\tsteps\ttime_s\nä\t0\t2\t0.25\nb\t1\t3\t1.5\n".encode("utf-16"),
+    ],
+    ids=["capitals", "semicolons", "title"],
+)
+def test_an_order_is_read_like_any_other_table(tmp_path, content):
+    (tmp_path / "order.csv").write_bytes(content)
+    commits = read(tmp_path / "order.csv").commits[["worker", "steps", "time_s"]]
+    pd.testing.assert_frame_equal(commits, pd.DataFrame({"worker": [0, 1], "steps": [2, 3], "time_s": [0.25, 1.5]}))
+
+
+@pytest.mark.parametrize(
+    ("row", "told"),
+    [
+        ("1,2.5,1", "steps=2.5 must be a whole number"),
+        ("1,2,#N/A", "time_s=#N/A must be a number"),
+        (",2,1", "worker="),
+    ],
+)
+def test_a_wrong_cell_of_an_order_is_refused_with_its_line(tmp_path, row, told):
+    (tmp_path / "order.csv").write_text(f"worker,steps,time_s\n0,1,0.5\n\n{row}\n0,1,2\n")
+    with pytest.raises(ResultsError, match=f"order.csv: line 4: {told}"):
+        read(tmp_path / "order.csv")
 
 
 def test_windows_that_workers_took_over_are_repeated_as_such() -> None:

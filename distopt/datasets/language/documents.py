@@ -1,6 +1,6 @@
 """Documents in a column of text: their bytes, one document after the other, in a file that is made once."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -24,7 +24,7 @@ from distopt.errors import DataError, listed
 from distopt.schema.dataset import SCHEMES
 from distopt.system.files import digest
 
-FORM = "1"  # of the files that are made; another one makes them anew
+FORM = "2"  # of the files that are made; another one makes them anew
 BORDER = bytes([SEPARATOR])
 COLUMNAR = ("parquet", "arrow")
 RECORDS_HINT = "; instruction records have messages, prompt and completion, or instruction and output"
@@ -42,6 +42,7 @@ def read(spec: TableSpec, tokenizer: Tokenizer | None, notes: Notes) -> RawSampl
     """
     spec = spec.with_options(keep_default_na=False)
     outlines = {file: outline(file, spec.options) for file in spec.files}
+    note_reading(outlines, notes)
     user_column = key_in(outlines[spec.file], spec) if SCHEMES[spec.partition].is_by_label else None
     hint = RECORDS_HINT if tokenizer else ""
     columns = {file: find_text_column(outlines[file], file, spec, [user_column], hint) for file in spec.files}
@@ -58,6 +59,14 @@ def outline(file: InputFile, options: TableOptions) -> Frame:
     with file.reading():
         path = formats.sources(file.path)[0]
         return _schema(path, form) if (form := formats.format_of(path)) in COLUMNAR else head(file, options)
+
+
+def note_reading(outlines: Mapping[InputFile, Frame], notes: Notes) -> None:
+    """Store how some tables are written, and say so unless it is UTF-8."""
+    for file, frame in outlines.items():
+        notes.detected[file.key] = frame.detected
+        if frame.detected.get("encoding", "utf-8") != "utf-8":
+            notes.describe(f"{file.path}: {frame.described()}")
 
 
 def find_text_column(frame: Frame, file: InputFile, spec: TableSpec, besides: list[str | None], hint: str = "") -> str:

@@ -44,12 +44,14 @@ def _read_stream(file: InputFile, given: str, notes: Notes) -> Stream:
         if given != "raw":
             formats.require(paths[0], "text", "svmlight", "binary")
         encodings = [None if given == "raw" else texts.encoding(path, given) for path in paths]
+        if given == "auto" and file.charset != "auto":  # also for the shards that are written like the first
+            encodings = [file.charset if each == encodings[0] else each for each in encodings]
         notes.detected[file.key] = {"encoding": encodings[0] or "raw", "files": len(paths)}
         if given != "raw" and None in encodings:
             notes.warn(f"{file.setting}: is no text; set dataset=tokens, or dataset.encoding=raw for its bytes")
         if len(paths) == 1 and (given == "raw" or _plain(paths[0], encodings[0])):
             return text(Mapped(regular(paths[0]), np.uint8, 0, (paths[0].stat().st_size,)), file.path)
-        mark = f"text\0{digest.of_file(file.path)}\0{given}"
+        mark = f"text\0{digest.of_file(file.path)}\0{encodings}"
 
     def converted() -> Iterator[bytes]:
         with file.reading():

@@ -25,7 +25,7 @@ from distopt.system.files.untrusted import BROKEN, CSV_ROOM, need, read_mapping,
 SHARE = 0.5  # of the free memory; a table that needs more by estimate is converted
 CACHE = "tables"
 NOTES = "notes.json"
-FORM = "4"  # of the files that are made; another one makes them anew
+FORM = "5"  # of the files that are made; another one makes them anew
 #: settings by which a table is read
 SAID = ("encoding", "skip_rows", "header", "sep", "decimal", "na_values", "keep_default_na", "clean", "precedent")
 OF_CODES = ("categorical", "follows_schema")  # and by which categories such as 1.10 are read as text
@@ -70,7 +70,10 @@ def convert(file: InputFile, spec: TableSpec, roles: Roles, parts: Iterator[Colu
         content = digest.of_file(file.path)
     except BROKEN as error:
         raise DataError(f"{file.setting}: cannot be read ({reason(error)})") from error
-    text = json.dumps([FORM, content, roles[:3], *make_cache_key(spec, *SAID, *OF_CODES), spec.kind], default=list)
+    reading = file.charset, spec.options.trusts_quotes
+    text = json.dumps(
+        [FORM, content, roles[:3], *make_cache_key(spec, *SAID, *OF_CODES), spec.kind, *reading], default=list
+    )
     target = cache(CACHE) / hashlib.blake2b(text.encode(), digest_size=16).hexdigest()
 
     def finish(folder: Path) -> None:

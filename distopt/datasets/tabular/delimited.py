@@ -1,5 +1,6 @@
 """Tables of delimited text, read by pandas in their dialect. All functions raise one of `untrusted.BROKEN`."""
 
+import csv
 import io
 import re
 import warnings
@@ -8,8 +9,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from distopt.datasets.tabular import arff
-from distopt.datasets.tabular.dialect import NAMED, SEPARATORS, SPACE, UNIT, Dialect
+from distopt.datasets.tabular.dialect import NAMED, SEPARATORS, Dialect
 from distopt.datasets.tabular.options import TableOptions
+from distopt.datasets.tabular.quotation import SPACE, UNIT, refuse_stray_mark
 from distopt.system.files import text
 from distopt.system.files.untrusted import CSV_ROOM
 
@@ -26,10 +28,13 @@ def tables(
     """Yield a table whole, or in pieces of `rows` rows; the columns `texts` are not parsed as numbers."""
     import pandas as pd
 
+    if dialect.is_quoted and not dialect.arff and not options.trusts_quotes:
+        refuse_stray_mark(path, dialect.encoding, dialect.sep, len(dialect.names), dialect.skip_rows, dialect.first)
     arguments = {
         "names": _columns(dialect),
         "sep": {SPACE: r"\s+", "::": UNIT}.get(dialect.sep, dialect.sep),
         "decimal": dialect.decimal,
+        "quoting": csv.QUOTE_MINIMAL if dialect.is_quoted else csv.QUOTE_NONE,
         "dtype": dict.fromkeys(texts, str),
         **_gaps(options),
     }
@@ -55,6 +60,8 @@ def list_pandas_arguments(detected: Mapping[str, Any]) -> dict[str, Any]:
         return {}
     sep = NAMED.get(detected["sep"], detected["sep"]).replace(SPACE, r"\s+")
     layout = {"skiprows": detected["skip_rows"], "header": 0 if detected["header"] else None}
+    if detected.get("quoting") is False:
+        layout["quoting"] = csv.QUOTE_NONE
     return {"encoding": detected["encoding"], "sep": sep, "skipinitialspace": True, **layout}
 
 

@@ -10,13 +10,13 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from distopt.datasets.cells import GAPS, decimal_of, folded, number, tidy
-from distopt.datasets.tabular import arff
+from distopt.datasets.tabular import arff, quotation
 from distopt.datasets.tabular.options import TableOptions
 from distopt.datasets.tabular.precedent import Precedent, describe_inherited_decimal
+from distopt.datasets.tabular.quotation import SPACE, simplify_separator, simplify_separators
 from distopt.system.files import text
 
 SEPARATORS = (",", ";", "\t", "|", "::")
-SPACE, UNIT = " ", "\x1f"  # any run of blanks; what `::` becomes, as parsers want one character
 NAMED = {"tab": "\t", r"\t": "\t", "space": SPACE}
 LINES, ENOUGH, FEWEST = 1000, 1 << 18, 30  # lines that are looked at, fewer beyond so many characters
 LONGEST, WIDEST = 1 << 24, 100_000  # characters of a line, and columns
@@ -43,11 +43,13 @@ class Dialect(NamedTuple):
     subheaders: int = 0  # rows between the header and the first sample, such as units
     inherited: Sequence[str] = ()  # the settings that come from the first table, and that the file alone would not get
     categories: Mapping[str, list[str]] = {}  # of ARFF's nominal attributes; none of its strings
+    is_quoted: bool = True  # False: quotation marks are part of the cells
 
     @property
     def settings(self) -> dict[str, Any]:
-        """The settings that read a file so."""
-        return dict(zip(self._fields[:5], self, strict=False)) | {"sep": _name_separator(self.sep)}
+        """The settings that read a file so, and whether it lacks quoting."""
+        settings = dict(zip(self._fields[:5], self, strict=False)) | {"sep": _name_separator(self.sep)}
+        return settings if self.is_quoted else settings | {"quoting": False}
 
 
 def _name_separator(sep: str) -> str:
@@ -61,7 +63,7 @@ def detect(path: Path, options: TableOptions) -> Dialect:
     inherited = []
     if "encoding" not in given and (detected := text.encoding(path)):
         given["encoding"] = precedent.choose_charset(detected)
-        if given["encoding"] != detected:
+        if not text.decodes_alike(path, given["encoding"], detected):
             inherited.append(f"dataset.encoding={given['encoding']}")
     encoding = str(text.encoding(path, given.get("encoding", "auto")))
     if given.get("header", True) and not given.get("skip_rows"):
@@ -76,7 +78,8 @@ def detect(path: Path, options: TableOptions) -> Dialect:
         columns = Precedent(numbers=precedent.numbers, texts=precedent.texts)
         with suppress(ValueError):  # a file that is ambiguous alone inherits all the same
             return detect(path, options._replace(precedent=columns))
-    rows = {skipped + line: row for line, row in _rows(lines[skipped:], sep).items()}
+    is_quoted = sep != "\t" or options.trusts_quotes or not quotation.is_unquoted(path, encoding, lines, skipped)
+    rows = {skipped + line: row for line, row in _rows(lines[skipped:], sep, is_quoted=is_quoted).items()}
     if not rows:
         raise ValueError("it holds no rows")
     width, regular = _width([*rows.values()])
@@ -100,7 +103,7 @@ def detect(path: Path, options: TableOptions) -> Dialect:
     start = first if title is None else title
     subheaders = sum(start < line < first for line in rows)
     dialect = Dialect(encoding, start, title is not None, sep, decimal, names, first, regular, lost)
-    return dialect._replace(subheaders=subheaders, inherited=inherited)
+    return dialect._replace(subheaders=subheaders, inherited=inherited, is_quoted=is_quoted)
 
 
 def _lines(path: Path, encoding: str) -> list[str]:
@@ -114,13 +117,13 @@ def _lines(path: Path, encoding: str) -> list[str]:
     return lines
 
 
-def _rows(lines: Sequence[str], sep: str) -> dict[int, Row]:
+def _rows(lines: Sequence[str], sep: str, *, is_quoted: bool = True) -> dict[int, Row]:
     """Return the tidy cells of the rows that have any, by the number of lines before each."""
     csv.field_size_limit(max(csv.field_size_limit(), LONGEST))
-    prepared = [
-        " ".join(line.split()) if sep == SPACE else line.replace("::", UNIT) if sep == "::" else line for line in lines
-    ]
-    reader, found, before = csv.reader(prepared, delimiter=UNIT if sep == "::" else sep, skipinitialspace=True), {}, 0
+    prepared = [simplify_separators(line, sep) for line in lines]
+    quoting = csv.QUOTE_MINIMAL if is_quoted else csv.QUOTE_NONE
+    reader = csv.reader(prepared, delimiter=simplify_separator(sep), skipinitialspace=True, quoting=quoting)
+    found, before = {}, 0
     try:
         for row in reader:
             if any(cells := [*map(tidy, row)]):
@@ -140,6 +143,7 @@ def _width(rows: Sequence[Row]) -> tuple[int, float]:
 
 def _separator(lines: Sequence[str]) -> str:
     """Return the separator that gives most rows equally many cells, of which the fewest hold other separators."""
+    lines = quotation.remove_literal_marks(lines)
 
     def score(sep: str) -> float:
         rows = [*_rows(lines, sep).values()]

@@ -11,9 +11,9 @@ from distopt.system.files.untrusted import CSV_ROOM
 COMMENTS = ("#", "//", "```")  # at the start of lines that hold no record
 
 
-def records(path: Path, *, kept: bool = True) -> Iterator[dict[str, Any]]:
+def records(path: Path, encoding: str = "auto", *, kept: bool = True) -> Iterator[dict[str, Any]]:
     """Yield the objects of a file; without `kept`, the caller forgets each, and only one must fit into memory."""
-    with text.opened(path, per_byte=CSV_ROOM) as file:
+    with text.opened(path, encoding, CSV_ROOM) as file:
         for number, line in enumerate(file, 1):
             if not line.strip() or line.lstrip().startswith(COMMENTS):
                 continue

@@ -25,12 +25,13 @@ class NumericTable:
         key: the setting.
         path: its value.
         headers: the sets of columns of which the file must have exactly one.
+        optional: further columns of numbers, which the file may lack.
     """
 
-    def __init__(self, key: str, path: str, headers: Sequence[tuple[str, ...]]) -> None:
+    def __init__(self, key: str, path: str, headers: Sequence[tuple[str, ...]], optional: Sequence[str] = ()) -> None:
         self.path = path
         self._setting = f"{key}={path}"
-        self._known_names = set(chain(*headers))
+        self._known_names = set(chain(*headers, optional))
         frame = frames.read_file(regular(path), self._known_names)
         matching = [header for header in headers if all(map(frame.find, header))]
         if len(matching) != 1:
@@ -38,14 +39,16 @@ class NumericTable:
             present = listed([*frame.table.columns, *frame.unread]) or "none"
             raise ConfigError(f"{self._setting}: needs {wanted}; it has {present}")
         (self.header,) = matching
-        columns = [str(frame.find(name)) for name in self.header]
+        self.names = [*self.header, *filter(frame.find, optional)]
+        columns = [str(frame.find(name)) for name in self.names]
         for column in columns:
             if column in frame.faults:
                 raise ValueError(frame.faults[column])
             if column in frame.unread:
                 raise ConfigError(f"{self._setting}: {column} holds {frame.unread[column]}; convert it to numbers")
         self._decimal = frame.decimal
-        self._table = frame.table[columns].set_axis(list(self.header), axis=1).dropna(how="all")
+        self._table = frame.table[columns].set_axis(self.names, axis=1).dropna(how="all")
+        self.other_columns = frame.table.drop(columns=columns).loc[self._table.index]
 
     def read_column(self, name: str, blank: float = np.nan) -> Numbers:
         """Return a column, with `blank` for blank cells and NaN for other text."""

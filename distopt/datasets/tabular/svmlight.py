@@ -1,6 +1,5 @@
 """Sparse features in the format of SVMlight and LIBSVM: a line `label index:value index:value ...` per sample."""
 
-import codecs
 import io
 import re
 from collections.abc import Sequence
@@ -97,8 +96,7 @@ def _content(file: InputFile) -> bytes:
 
 
 def _plain(content: bytes) -> bytes:
-    """Return a file without a byte-order mark, a first line of counts, and spaces between labels."""
-    content = content.removeprefix(codecs.BOM_UTF8)
+    """Return a file without a first line of counts and spaces between labels."""
     if (counts := COUNTS.match(content)) and b":" in content:
         content = content[counts.end() :]
     return LABELS.sub(lambda labels: b"".join(labels[0].split()), content) if b"," in content else content

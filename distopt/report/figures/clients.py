@@ -18,7 +18,8 @@ from distopt.report.figures.ranges import select_stable
 from distopt.report.figures.style import PAGE, add_caption, add_legend, fit_values, legend_height, row_of, wide
 from distopt.runs.results import Run
 from distopt.schema.costs import Axis
-from distopt.system.files.untrusted import BROKEN, read_csv, reason
+from distopt.system.files.spreadsheet import read_csv
+from distopt.system.files.untrusted import BROKEN, reason
 
 LINES = {CLIENT_MEAN: ("-", "mean over clients"), WORST_TENTH: (":", "worst tenth")}
 
@@ -77,7 +78,7 @@ def _final(run: Run, metric: Metric) -> npt.NDArray[np.float64]:
     if not (path := run.folder / CLIENTS).is_file():
         return np.empty(0)
     try:
-        values: npt.NDArray[np.float64] = read_csv(path)[metric.name].to_numpy(np.float64)
+        values: npt.NDArray[np.float64] = read_csv(path, ())[metric.name].to_numpy(np.float64)
     except BROKEN as error:
         raise ResultsError(f"{path}: cannot be read ({reason(error)}); remove it, or repeat the run") from None
     return values[np.isfinite(values)]

@@ -2,22 +2,19 @@
 
 import hashlib
 import os
-import sys
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 from distopt.system.files.folders import SHARED, cache
-from distopt.system.files.untrusted import in_words
-from distopt.system.terminal import say
+from distopt.system.progress import ByteProgress
 
 CACHE = "scans"
 CHUNK = 1 << 18  # bytes, which stay in the processor's cache
 LARGE = 1 << 26  # bytes of a pass from which on its results are cached on disk
 REMEMBERED = 50_000  # results that a process keeps in memory
-QUIET_S, INTERVAL_S = 2.0, 10.0  # before the first line of progress, and between two
+QUIET_S = 2.0  # before progress is shown
 
 _results: dict[str, str] = {}
 
@@ -32,7 +29,7 @@ class Scan(NamedTuple):
 
 
 def scan_files(scans: Sequence[Scan], activity: str) -> list[str]:
-    """Return the result of each scan, from the cache if possible. Lines of progress begin with `activity`.
+    """Return the result of each scan, from the cache if possible. Its progress begins with `activity`.
 
     Raises:
         OSError: a file cannot be read.
@@ -42,41 +39,24 @@ def scan_files(scans: Sequence[Scan], activity: str) -> list[str]:
     is_kept = sum(state.st_size for state in states) >= LARGE and not any(map(_is_in_shared_memory, states))
     results = [_results.get(key) or (_load_result(key) if is_kept else "") for key in keys]
     missing = [index for index, result in enumerate(results) if not result]
-    progress = _Progress(activity, sum(states[index].st_size for index in missing))
-    for index in missing:
-        results[index] = scans[index].summarize(_read_chunks(scans[index], progress))
-        if is_kept:
-            _store_result(keys[index], results[index])
+    total_bytes = sum(states[index].st_size for index in missing)
+    with ByteProgress(f"{activity} (once)", total_bytes, QUIET_S) as progress:
+        for index in missing:
+            results[index] = scans[index].summarize(_read_chunks(scans[index], progress))
+            if is_kept:
+                _store_result(keys[index], results[index])
     if len(_results) > REMEMBERED:
         _results.clear()
     _results.update(zip(keys, results, strict=True))
     return results
 
 
-class _Progress:
-    def __init__(self, activity: str, total_bytes: int) -> None:
-        self._activity, self._total_bytes, self._read_bytes = activity, total_bytes, 0
-        self._started = time.monotonic()
-        self._next_line_s = QUIET_S
-
-    def advance(self, size: int) -> None:
-        self._read_bytes += size
-        elapsed_s = time.monotonic() - self._started
-        if self._total_bytes < LARGE or elapsed_s < self._next_line_s:
-            return
-        self._next_line_s = elapsed_s + INTERVAL_S
-        share = min(1.0, self._read_bytes / self._total_bytes)
-        left_s = elapsed_s / share - elapsed_s
-        amount = f"{100 * share:.0f} % of {in_words(self._total_bytes)}"
-        say(f"{self._activity} (once): {amount}, {left_s:,.0f} s left", file=sys.stderr, flush=True)
-
-
-def _read_chunks(scan: Scan, progress: _Progress) -> Iterator[bytes]:
+def _read_chunks(scan: Scan, progress: ByteProgress) -> Iterator[bytes]:
     with scan.path.open("rb") as file:
         file.seek(scan.offset)
         while chunk := file.read(CHUNK):
             yield chunk
-            progress.advance(len(chunk))
+            progress.update(len(chunk))
 
 
 def _is_in_shared_memory(state: os.stat_result) -> bool:

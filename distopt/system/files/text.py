@@ -15,10 +15,10 @@ def head(path: Path, size: int = SAMPLE) -> bytes:
         return file.read(size)
 
 
-def blocks(path: Path, per_byte: int = 0) -> Iterator[bytes]:
+def blocks(path: Path, per_byte: int = 0, size: int = BLOCK) -> Iterator[bytes]:
     """Yield the content of a file, unpacked; `per_byte` is as for `unpacked`."""
     with unpacked(path, per_byte) as file:
-        while block := file.read(BLOCK):
+        while block := file.read(size):
             yield block
 
 
@@ -26,6 +26,11 @@ def encoding(path: Path, given: str = "auto") -> str | None:
     """Return the encoding of a file, unless one is given; None if it holds no text."""
     state = path.stat()
     return _detected(path.absolute(), state.st_size, state.st_mtime_ns) if given == "auto" else given
+
+
+def decodes_alike(path: Path, one: str, other: str) -> bool:
+    """Return whether two encodings give a file the same text, as code pages do that share its few accents."""
+    return one == other or all(block.decode(one, "replace") == block.decode(other, "replace") for block in blocks(path))
 
 
 def opened(path: Path, given: str = "auto", per_byte: int = 0, newline: str | None = None) -> io.TextIOWrapper:
@@ -48,4 +53,4 @@ def as_utf8(path: Path, given: str = "auto", per_byte: int = 0) -> Iterator[byte
 @lru_cache(maxsize=256)
 def _detected(path: Path, *changes: int) -> str | None:
     del changes
-    return encoding_of(blocks(path))
+    return encoding_of(blocks(path, size=SAMPLE))

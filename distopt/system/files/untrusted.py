@@ -14,18 +14,15 @@ import tokenize
 import zipfile
 import zlib
 from collections.abc import Callable
-from functools import lru_cache
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any
+from typing import IO, Any
 
 import yaml
+from rich import filesize
 
 from distopt.schema import VERSION_KEYS
 from distopt.system.files import memory
 from distopt.system.files.encodings import decoded
-
-if TYPE_CHECKING:
-    import pandas as pd
 
 #: what readers raise if a file is missing, damaged or malicious
 BROKEN = (
@@ -41,7 +38,6 @@ LARGEST = {
     ".yml": 1 << 20,
 }  # bytes; the shard sizes of a million workers take 8 MiB
 DEEPEST = 100  # levels of a YAML file
-REMEMBERED = 2_000  # most characters of a section of a YAML file that is kept for the next file
 MOST_VALUES = 2_000_000  # in a JSON or YAML file, with aliases expanded
 CSV_ROOM = 18  # most bytes of memory per byte of text, measured with columns of single digits
 BLOCK = 1 << 20  # bytes that are read at a time
@@ -53,6 +49,7 @@ PACKINGS = {
     "zip": rb"PK\x03\x04",
 }
 _YAML = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+in_words = filesize.decimal  # a number of bytes with its unit
 
 
 def reason(error: BaseException) -> str:
@@ -160,59 +157,7 @@ def read_mapping(path: Path) -> dict[str, Any]:
     return content
 
 
-def read_csv(name: Path) -> "pd.DataFrame":
-    """Return a table that distopt or a program wrote, with commas and distinct column names; raises one of `BROKEN`."""
-    import pandas as pd
-
-    path = regular(name)
-    with unpacked(path, CSV_ROOM) as file:
-        first = file.peek().partition(b"\n")[0]  # pandas before 3.1 cuts a name at its first zero byte
-        names = pd.read_csv(file, header=None, nrows=1, dtype=str, skipinitialspace=True).iloc[0].dropna()
-    if b"\0" in first:
-        raise ValueError("it is no text")
-    if names.duplicated().any():  # pandas would rename the second one
-        raise ValueError(f"the first line names {names[names.duplicated()].iloc[0]!r} twice")
-    with unpacked(path, CSV_ROOM) as file:
-        table = pd.read_csv(file, low_memory=False, skipinitialspace=True)
-    if not table.index.equals(pd.RangeIndex(len(table))):
-        raise ValueError("the first line names fewer columns than there are")
-    return table
-
-
-def in_words(size: int) -> str:
-    """Return a number of bytes with its unit."""
-    for unit, power in (("TB", 12), ("GB", 9), ("MB", 6)):
-        if size >= 10**power:
-            return f"{size / 10**power:,.1f} {unit}"
-    return f"{size} bytes"
-
-
 def _parse_yaml(text: str) -> Any:
-    """Return what a text says, key by key if it is settings: files of one sweep say nearly the same."""
-    start, *sections = re.split(r"^(?=\w)", text, flags=re.MULTILINE)
-    if not start and "&" not in text and all(len(section) <= REMEMBERED for section in sections):
-        try:
-            pairs = [(key, _copied(value)) for section in sections for key, value in _section(section).items()]
-            if len(found := dict(pairs)) == len(pairs):  # else the whole text says which key is repeated
-                return found
-        except (yaml.YAMLError, AttributeError):  # a key goes on in the next section, or this is no settings
-            pass
-    return _parse_whole(text)
-
-
-@lru_cache(maxsize=4096)
-def _section(text: str) -> Any:
-    return _parse_whole(text)
-
-
-def _copied(value: Any) -> Any:
-    """Return a value of a YAML file whose mappings and lists nobody else has."""
-    if isinstance(value, dict):
-        return {key: _copied(each) for key, each in value.items()}
-    return [_copied(each) for each in value] if isinstance(value, list) else value
-
-
-def _parse_whole(text: str) -> Any:
     depth = 0
     for event in yaml.parse(text, Loader=_YAML):  # yaml.load on deep nesting overflows the C stack
         depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)

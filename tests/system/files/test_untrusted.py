@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from distopt import cli
+from distopt.datasets.tabular.frames import read_file
 from distopt.errors import DistoptError
 from distopt.system.files import npz, untrusted
 
@@ -26,7 +27,7 @@ def test_what_unpacks_to_more_than_the_free_memory_is_refused(tmp_path: Path, mo
     path.write_bytes(gzip.compress(b"a,label\n" + b"1,0\n" * 1_000_000))
     monkeypatch.setattr("psutil.virtual_memory", lambda: type("Memory", (), {"available": 2_000_000}))
     with pytest.raises(MemoryError, match=r"bomb\.csv\.gz needs .* are free"):
-        untrusted.read_csv(path)
+        read_file(path, ())
 
 
 @pytest.mark.parametrize(
@@ -90,5 +91,5 @@ def test_an_error_cannot_control_the_terminal(monkeypatch: pytest.MonkeyPatch, c
 
 def test_an_archive_under_the_name_of_a_table_is_no_text(tmp_path: Path) -> None:
     (tmp_path / "a.csv").write_bytes(b"a.csv" + bytes(500) + b",label\n1,0\n")
-    with pytest.raises(ValueError, match="it is no text"):
-        untrusted.read_csv(tmp_path / "a.csv")
+    with pytest.raises(ValueError, match="is no text"):
+        read_file(tmp_path / "a.csv", ())

@@ -5,6 +5,7 @@ View it with `mlflow ui --backend-store-uri sqlite:///PATH/mlflow.db`.
 
 import logging
 import os
+import re
 import time
 from collections.abc import Mapping
 from pathlib import Path
@@ -52,8 +53,9 @@ def start(config: Mapping[str, Any], info: Mapping[str, Any], folder: Path, plac
     for library in ("mlflow", "alembic"):
         logging.getLogger(library).setLevel(logging.WARNING)
     client, experiment = _open(place)
-    runs = client.search_runs([experiment]) if config["resume"] else ()
     where = os.path.abspath(folder)  # the same one, also if it was first given as `../runs`
+    pattern = re.sub(r"[^\w/.-]", "_", where, flags=re.ASCII)  # a filter has no escapes, and `_` is any character
+    runs = client.search_runs([experiment], f"tags.folder LIKE '{pattern}'") if config["resume"] else ()
     if known := [run for run in runs if run.data.tags.get("folder") == where]:
         client.update_run(known[0].info.run_id, status="RUNNING")
         return MLflow(client, known[0].info.run_id)
@@ -69,9 +71,16 @@ def _open(place: Path) -> tuple[MlflowClient, str]:
         time.sleep(0.1)
     try:
         given = os.environ.get("MLFLOW_TRACKING_URI")
-        client = MlflowClient(given or f"sqlite:///{place / 'mlflow.db'}")
+        client = MlflowClient(given or _spell_url(place / "mlflow.db"))
         found = client.get_experiment_by_name(EXPERIMENT)
         artifacts = None if given else (place / "mlflow-artifacts").as_uri()
         return client, found.experiment_id if found else client.create_experiment(EXPERIMENT, artifacts)
     finally:
         claim.release()
+
+
+def _spell_url(database: Path) -> str:
+    """Return the URL from which SQLAlchemy reads this path; its releases differ in what they escape."""
+    from sqlalchemy import URL  # which a store on a server does not need
+
+    return URL.create("sqlite", database=str(database)).render_as_string()

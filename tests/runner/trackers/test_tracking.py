@@ -195,6 +195,22 @@ def test_mlflow_finds_a_resumed_run_however_its_folder_is_given(tmp_path: Path) 
 
 
 @pytest.mark.filterwarnings("ignore")
+def test_mlflow_finds_a_run_beyond_the_first_page_in_a_folder_of_any_name(tmp_path, monkeypatch):
+    tracker = import_module("distopt.runner.trackers.mlflow")
+    search = tracker.MlflowClient.search_runs
+    monkeypatch.setattr(tracker.MlflowClient, "search_runs", lambda *arguments: search(*arguments, max_results=2))
+    place = tmp_path / 'a%20b? it\'s "é" #1\\'
+
+    def start(name, resume=None):
+        time.sleep(0.002)  # MLflow sorts by the start in milliseconds
+        return tracker.start({"resume": resume}, {"fingerprint": "f"}, place / name, place)._run
+
+    first, *_ = map(start, ["run 1", "run_1", "b", "c", "d"])
+    assert start("run 1", resume="given") == first
+    assert [path.relative_to(place).name for path in tmp_path.rglob("*") if path != place] == ["mlflow.db"]
+
+
+@pytest.mark.filterwarnings("ignore")
 def test_one_run_at_a_time_creates_the_database(tmp_path: Path) -> None:
     mlflow = import_module("distopt.runner.trackers.mlflow")
     other = Claim(tmp_path / "mlflow.lock")

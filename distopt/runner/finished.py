@@ -101,10 +101,12 @@ def expect(workloads: Iterable[str], history: History, so_far: Iterable[float] =
     medians and of what the runs `so_far` took. The time is None if nothing is known. The number is the largest number
     of earlier runs like one of them.
     """
-    alike = [history.seconds(workload) for workload in workloads]
-    medians = [statistics.median(seconds) if seconds else None for seconds in alike]
+    planned = list(workloads)
+    alike = {workload: history.seconds(workload) for workload in planned}
+    by_workload = {workload: statistics.median(seconds) for workload, seconds in alike.items() if seconds}
+    medians = [by_workload.get(workload) for workload in planned]
     known = [*(median for median in medians if median is not None), *so_far]
     if not known:
         return (None if medians else 0.0), 0
     typical = statistics.fmean(known)
-    return sum(typical if median is None else median for median in medians), max(map(len, alike), default=0)
+    return sum(typical if median is None else median for median in medians), max(map(len, alike.values()), default=0)

@@ -3,6 +3,7 @@
 import json
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -69,3 +70,6 @@ def test_the_expected_time_is_that_of_runs_alike(tmp_path: Path) -> None:
     assert expect(["x"], history) == (None, 0)
     assert expect(["x", "x"], history, [5.0, 7.0]) == (12.0, 0)
     assert expect([], history) == (0.0, 0)
+    with mock.patch("statistics.median", return_value=2.0) as median:
+        assert expect(["w"] * 100, history) == (200.0, 3)
+    assert median.call_count == 1

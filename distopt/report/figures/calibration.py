@@ -17,7 +17,7 @@ from distopt.records import ACCURACY
 from distopt.report.comparison.compare import choose
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.plots import save
-from distopt.report.figures.style import PAGE, STYLE, add_legend, color
+from distopt.report.figures.style import PAGE, STYLE, add_legend, color, list_entries
 from distopt.runs.results import Run
 
 
@@ -105,7 +105,7 @@ def figure(real: Run, simulated: Run) -> Figure:
     left.set_axisbelow(True)
     right.set(xlabel="training time (s)", ylabel=f"{split} {metric.name}")
     right.set_xlim(left=0)
-    add_legend(drawn, right.get_legend_handles_labels()[0])
+    add_legend(drawn, list_entries(right))
     drawn.supxlabel(f"{short_name(real.optimizer)} · {caption([real])}", fontsize=7, color="0.35")
     return drawn
 

@@ -13,7 +13,16 @@ from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import appearance
 from distopt.report.figures.progress import format_x_axis, run_curve, select_visible
 from distopt.report.figures.ranges import select_stable
-from distopt.report.figures.style import COLUMN, PAGE, add_caption, add_legend, legend_height, row_of, wide
+from distopt.report.figures.style import (
+    COLUMN,
+    PAGE,
+    add_caption,
+    add_legend,
+    legend_height,
+    list_entries,
+    row_of,
+    wide,
+)
 from distopt.schema.costs import Axis
 
 STEEP = 30  # above this ratio of the largest distance to the 0.1 quantile the axis is logarithmic
@@ -47,7 +56,7 @@ def consensus_figure(configurations: Sequence[Configuration], x: Axis = "time") 
         _replicas(panels[1], shown[0], x)
     for axes in panels:
         format_x_axis(axes, x, runs)
-    add_legend(figure, panels[-1].get_legend_handles_labels()[0])
+    add_legend(figure, list_entries(panels[-1]))
     add_caption(figure, shown)
     return figure
 

@@ -13,7 +13,7 @@ from distopt.analysis.comparison.grouping import Configuration
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import appearance
 from distopt.report.figures.ranges import mark_stable
-from distopt.report.figures.style import COLUMN, add_caption, add_legend, legend_height, wide
+from distopt.report.figures.style import COLUMN, add_caption, add_legend, legend_height, list_entries, wide
 
 POINTS = 1000  # of a curve, which may be over millions of commits
 
@@ -43,7 +43,7 @@ def distance_figure(configurations: Sequence[Configuration]) -> Figure | None:
     stable = [distances for distances in compress(pooled, mark_stable(configurations)) if (distances > 0).any()]
     _scale(axes, stable or pooled)  # an unstable run may leave the figure
     axes.set(xlabel="distance ‖now − pulled‖₂", ylabel="fraction of commits", ylim=(0, 1.03))
-    add_legend(figure, axes.get_legend_handles_labels()[0])
+    add_legend(figure, list_entries(axes))
     add_caption(figure, configurations)
     return figure
 

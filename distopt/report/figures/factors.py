@@ -15,6 +15,7 @@ from distopt.report.figures.style import (
     PAGE,
     add_caption,
     add_legend,
+    list_entries,
     more_lines,
     per_row,
     wide,
@@ -55,7 +56,7 @@ def factors_figure(configurations: Sequence[Configuration]) -> Figure | None:
         axes.set_xlabel(x_label("time", shown[0][0].runs))
         axes.xaxis.set_tick_params(labelbottom=True)
     figure.supylabel("scaling factor over weights", fontsize=8)
-    add_legend(figure, panels[0].get_legend_handles_labels()[0])
+    add_legend(figure, list_entries(panels[0]))
     add_caption(figure, configurations, "shade: 5–95 % of commits' means")
     return figure
 

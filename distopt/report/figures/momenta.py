@@ -9,7 +9,7 @@ from distopt.analysis.comparison.grouping import Configuration, Group
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import appearance
 from distopt.report.figures.options import Color
-from distopt.report.figures.style import COLUMN, add_caption, add_legend, fit_values, wide
+from distopt.report.figures.style import COLUMN, add_caption, add_legend, fit_values, list_entries, wide
 
 
 def momentum_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
@@ -33,7 +33,7 @@ def momentum_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     axes.set_xticks(sorted(set(counts)), [f"{count}" for count in sorted(set(counts))])
     axes.minorticks_off()
     fit_values(axes, [*values[:, 0], *expected], values[:, 1:])
-    add_legend(figure, axes.get_legend_handles_labels()[0])
+    add_legend(figure, list_entries(axes))
     add_caption(figure, chosen, "bars: 95 % intervals")
     return figure
 

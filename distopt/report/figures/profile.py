@@ -16,6 +16,7 @@ from distopt.report.figures.style import (
     COLUMN,
     add_caption,
     add_legend,
+    list_entries,
     wide,
 )
 from distopt.schema.costs import COSTS, TIME, Axis
@@ -63,6 +64,6 @@ def profile_figure(found: Profiles, configurations: Sequence[Configuration], cos
         ylim=(-0.03, 1.03),
     )
     with knowing(labels):
-        add_legend(figure, axes.get_legend_handles_labels()[0])
+        add_legend(figure, list_entries(axes))
     add_caption(figure, configurations, f"{len(found.costs)} workloads; in brackets: score")
     return figure

@@ -6,7 +6,7 @@ from distopt.analysis.comparison.grouping import Configuration
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import appearance, space_markers
 from distopt.report.figures.progress import x_label
-from distopt.report.figures.style import COLUMN, add_caption, add_legend, legend_height, wide
+from distopt.report.figures.style import COLUMN, add_caption, add_legend, legend_height, list_entries, wide
 
 POINTS = 2000  # of a line
 
@@ -30,6 +30,6 @@ def rates_figure(configurations: Sequence[Configuration]) -> Figure | None:
             axes.plot(times, rates, color=shade, marker=mark, markevery=spacing, linewidth=0.8, label=label)
             label, mark = "_", ""  # one entry of the legend, and one row of markers, for all workers
     axes.set(xlabel=x_label("time", shown[0][0].runs), ylabel="learning rate", xlim=(0, None), ylim=(0, None))
-    add_legend(figure, axes.get_legend_handles_labels()[0])
+    add_legend(figure, list_entries(axes))
     add_caption(figure, [configuration for configuration, *_ in shown], "first run of each; a line per worker")
     return figure

@@ -16,6 +16,7 @@ from distopt.report.figures.style import (
     add_caption,
     add_legend,
     draw_times,
+    list_entries,
     make_room_for_crosses,
     name_axis,
     row_of,
@@ -56,7 +57,7 @@ def scaling_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     for axes in (left, right):
         worker_axis(axes, counts)
     right.yaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
-    add_legend(figure, [entry for axes in (left, right) for entry in axes.get_legend_handles_labels()[0]])
+    add_legend(figure, [entry for axes in (left, right) for entry in list_entries(axes)])
     points = pd.concat(curves.values())
     notes = ["bars: 95 % intervals"] if points["low"].notna().any() else []
     if np.isinf(points["time"]).any():

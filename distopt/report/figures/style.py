@@ -13,7 +13,10 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 from matplotlib.axes import Axes
+from matplotlib.collections import Collection
 from matplotlib.colors import to_hex, to_rgb
+from matplotlib.lines import Line2D
+from matplotlib.patches import Patch
 from matplotlib.ticker import FuncFormatter, LogLocator, MaxNLocator, NullFormatter
 
 from distopt.analysis.comparison.experiment import caption
@@ -29,6 +32,7 @@ PANEL = 1.7  # the least width of a panel with axis labels of its own, inches
 CROSS_ROWS = 8  # heights at which the crosses of different lines stand
 CAPTION_LINES = 3  # for which every figure leaves room; it grows for more
 LETTERS = 42  # of a line of a title or a tick in a figure as wide as a text column
+_NO_LABEL = re.compile(r"_?|_nolegend_|_(child|container)\d+")  # ours, and those that Matplotlib gives
 
 STYLE: dict[str, Any] = {
     "font.size": 8,
@@ -183,9 +187,19 @@ def more_lines(labels: Iterable[str]) -> float:
     return 0.13 * sum(label.count("\n") for label in labels)
 
 
+def list_entries(axes: Axes) -> list[Any]:
+    """Return what a panel has for a legend. Matplotlib's own list lacks a method whose name begins with `_`."""
+    drawn = [each for each in axes.get_children() if isinstance(each, Line2D | Patch | Collection)]
+    return [each for each in (*drawn, *axes.containers) if _has_label(each)]
+
+
+def _has_label(entry: Any) -> bool:
+    return not _NO_LABEL.fullmatch(str(entry.get_label() or ""))
+
+
 def add_legend(figure: Figure, entries: Sequence[Any]) -> None:
     """Add a legend above all panels, with as many columns as fit; entries without a label are left out."""
-    named = [entry for entry in entries if not str(entry.get_label()).startswith("_")]
+    named = list(filter(_has_label, entries))
     labels, columns = _arranged([str(entry.get_label()) for entry in named], figure.get_figwidth())
     figure.legend(named, labels, loc="outside upper center", ncols=columns)
 

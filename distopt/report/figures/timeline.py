@@ -14,7 +14,7 @@ from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import appearance
 from distopt.report.figures.options import Color
 from distopt.report.figures.progress import x_label
-from distopt.report.figures.style import COLUMN, add_caption, add_legend, more_lines, wide, wrap
+from distopt.report.figures.style import COLUMN, add_caption, add_legend, list_entries, more_lines, wide, wrap
 
 WORKERS, ROWS, WINDOWS = 16, 32, 6  # most workers per run, rows in all, and windows per worker that can be told apart
 COLUMNS = ("compute_s", "exchange_s", "server_s")
@@ -66,7 +66,7 @@ def timeline_figure(configurations: Sequence[Configuration]) -> Figure | None:
         axes.set_title(title, loc="left")
     panels[-1].set(xlim=(begin, end), xlabel=x_label("time", [c.runs[0] for c in shown]))
     figure.supylabel("worker", fontsize=8)
-    handles = [handle for axes in reversed(panels) for handle in axes.get_legend_handles_labels()[0]]
+    handles = [handle for axes in reversed(panels) for handle in list_entries(axes)]
     add_legend(figure, [*{handle.get_label(): handle for handle in handles}.values()])
     few = f"first {most} workers · " if any(c.runs[0].commits["worker"].nunique() > most for c in shown) else ""
     add_caption(figure, shown, f"{few}first seed; compute has the colour of its method")

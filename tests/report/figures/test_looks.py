@@ -5,6 +5,7 @@ from itertools import product
 
 import pytest
 from matplotlib.colors import to_hex
+from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 
 import distopt
@@ -12,6 +13,7 @@ from distopt.analysis.labels import Label
 from distopt.errors import ResultsError
 from distopt.optimizers.agn import agn
 from distopt.report.figures.looks import choose_looks
+from distopt.report.figures.style import add_legend, list_entries
 from distopt.report.labels import Names, index_titles
 from distopt.schema.choices import descriptions, read_titles, resolve
 from tests.report.comparison.curves import write_run
@@ -114,3 +116,16 @@ def test_a_run_keeps_the_title_of_the_users_optimizer(tmp_path):
     assert read_legend(distopt.plot(tmp_path, names="overview")["overview"]) == ["my $method$"]
     with pytest.raises(ValueError, match="must be text"):
         distopt.titled(mine)
+
+
+def test_a_legend_has_a_method_whose_name_begins_with_an_underscore():
+    figure = Figure(layout="constrained")
+    axes = figure.subplots()
+    for label in ("_mine", "agn", "_", None):
+        axes.plot([0, 1], label=label)
+    axes.errorbar([0], [1], [1], capsize=2, label="_bars")
+    axes.errorbar([0], [1], [1])
+    axes.fill_between([0, 1], [0, 1])
+    axes.bar([0], [1])
+    add_legend(figure, list_entries(axes))
+    assert [text.get_text() for text in figure.legends[0].get_texts()] == ["_mine", "AGN", "_bars"]

@@ -108,7 +108,7 @@ def test_a_file_that_holds_no_order_is_refused_before_anything_starts(tmp_path: 
     "content",
     [
         b"Worker,Steps ,Time_s\n0,2,0.25\n1,3,1.5\n",
-        b"worker;steps;time_s\r\n0;2;0,25\r\n;;\r\n1;3;1,5\r\n;;\r\n",
+        b"worker;steps;Time (s)\r\n0;2;0,25\r\n;;\r\n1;3;1,5\r\n;;\r\n",
         "Order of commits\n\nnote\tworker\tsteps\ttime_s\nä\t0\t2\t0.25\nb\t1\t3\t1.5\n".encode("utf-16"),
     ],
     ids=["capitals", "semicolons", "title"],

@@ -1,7 +1,8 @@
 """Tables of numbers that are no data sets, such as traces. A wrong cell is an error with its line."""
 
+import re
 from collections.abc import Callable, Sequence
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import chain, islice
 from typing import TypeVar
 
@@ -33,14 +34,15 @@ class NumericTable:
         self._setting = f"{key}={path}"
         self._known_names = set(chain(*headers, optional))
         frame = frames.read_file(regular(path), self._known_names)
-        matching = [header for header in headers if all(map(frame.find, header))]
+        find = partial(_find_column, frame)
+        matching = [header for header in headers if all(map(find, header))]
         if len(matching) != 1:
             wanted = "either " * (len(headers) > 1) + "the columns " + " or ".join(map(",".join, headers))
             present = listed([*frame.table.columns, *frame.unread]) or "none"
             raise ConfigError(f"{self._setting}: needs {wanted}; it has {present}")
         (self.header,) = matching
-        self.names = [*self.header, *filter(frame.find, optional)]
-        columns = [str(frame.find(name)) for name in self.names]
+        self.names = [*self.header, *filter(find, optional)]
+        columns = [str(find(name)) for name in self.names]
         for column in columns:
             if column in frame.faults:
                 raise ValueError(frame.faults[column])
@@ -77,6 +79,16 @@ class NumericTable:
         line = next(islice(frames.list_lines(regular(self.path), self._known_names), row_in_file, None), None)
         place = f"line {line}" if line else f"row {row_in_file + 1}"
         return f"{self._setting}: {place}: {problem}"
+
+
+def _find_column(frame: frames.Frame, name: str) -> str | None:
+    """Return the column of a name, or the only one that differs from it in punctuation, as `Time (s)` does."""
+
+    def letters(text: str) -> str:
+        return re.sub(r"[\W_]", "", cells.folded(text))
+
+    alike = [column for column in frame.table.columns if letters(column) == letters(name)]
+    return frame.find(name) or (alike[0] if len(alike) == 1 else None)
 
 
 def read_table(

@@ -14,13 +14,14 @@ LACKING: Mapping[str, Any] = {
     "trials": {},  # up to 0.4
     "request": {},  # up to 0.10
     "spaces": {},  # up to 0.10
+    "titles": {},  # up to 0.11; only the runs have them
 }
 
 
 def upgrade_record(stored: Mapping[str, Any]) -> dict[str, Any]:
     """Return an entry of `tuning.json` in today's format."""
     if "labels" in stored:
-        return dict(stored)
+        return {**LACKING, **stored}
     texts = dict.fromkeys(search[0] for search in stored["searches"])
     return {
         **LACKING,

@@ -15,6 +15,7 @@ from distopt.schema import BUDGETS, SAMPLE_BUDGETS
 from distopt.schema.choices import packaged
 from distopt.schema.epochs import has_default_budget
 from distopt.schema.overrides import Overrides
+from distopt.schema.spelling import spell_override, unquoted
 from distopt.settings import flat
 
 UPDATES = 1_500  # that small models need at usual learning rates, however few samples an epoch has
@@ -40,8 +41,8 @@ def suggest_longer_sweep(runs: Sequence[Run]) -> str | None:
         return None
     arguments = [argument for command in read_commands(typical.folder)[:1] for argument in command.arguments]
     given = Overrides.parse([argument for argument in arguments if argument.startswith("output=")])
-    output = _name_longer_folder(Path(given.get("output") or packaged("config")["output"]))
-    return shlex.join(Overrides(changes | {"output": str(output)}).to_args())
+    output = _name_longer_folder(Path(unquoted(given.get("output") or packaged("config")["output"])))
+    return shlex.join([*Overrides(changes).to_args(), spell_override("output", output)])
 
 
 def _name_longer_folder(output: Path) -> Path:

@@ -1,5 +1,6 @@
 """Files for the configuration group `cluster`, made from what was measured."""
 
+import shlex
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -7,6 +8,7 @@ from typing import Any
 import yaml
 
 from distopt.errors import ResultsError
+from distopt.schema.spelling import spell_remedy
 from distopt.system.files.formats import VERSIONS
 
 
@@ -25,5 +27,6 @@ def write(path: Path, settings: Mapping[str, Any], comment: str) -> str:
     except OSError as error:
         raise ResultsError(f"--output={path}: cannot be written ({error.strerror}); choose another file") from None
     if path.suffix == ".yaml" and path.parent.name == "cluster":
-        return f"use it: distopt run --config-dir {path.parent.parent} launcher=sim cluster={path.stem}"
+        folder = shlex.quote(str(path.parent.parent))
+        return f"use it: distopt run --config-dir {folder} launcher=sim {spell_remedy('cluster', path.stem)}"
     return "use it: put it into a folder named `cluster` in FOLDER; distopt run --config-dir FOLDER cluster=NAME"

@@ -20,6 +20,7 @@ from distopt.config.model_files import NAMED
 from distopt.errors import ConfigError, listed
 from distopt.schema.choices import SUFFIXES, descriptions, normalized
 from distopt.schema.overrides import Overrides
+from distopt.schema.spelling import spell_remedy
 
 #: by group, the names by which its factory is told from the other functions of a file
 MARKS: dict[str, set[str]] = {
@@ -94,7 +95,7 @@ def _only_factory(group: str, path: str) -> str:
         return Path(path).stem
     callers = [name for name, each in own.items() if not group_of(each) and {*names} & {*each.__code__.co_names}]
     if len(names := [*dict.fromkeys(names + callers)]) != 1:
-        way = f"write {group}={path}:NAME" if names else "see docs/extending.md for an example"
+        way = "write " + spell_remedy(group, f"{path}:NAME") if names else "see docs/extending.md for an example"
         raise ConfigError(f"{group}={path}: it defines {listed(names) or 'no function'}; {way}")
     return names[0]
 

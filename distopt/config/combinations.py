@@ -3,6 +3,7 @@
 import itertools
 import math
 import os
+import shlex
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
@@ -72,7 +73,7 @@ def combine(
     if folder and name == "config" and os.path.isfile(os.path.join(folder, "run.json")):
         raise ConfigError(
             f"--config-dir={folder}: is a run's folder, whose config.yaml would be ignored; to repeat the run, use the "
-            f"command that `distopt report {folder}` shows"
+            f"command that `distopt report {shlex.quote(str(folder))}` shows"
         )
     overrides = normalize(words(overrides), folder, name)
     if (resumed := recorded(overrides)) is not None:

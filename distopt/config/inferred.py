@@ -7,7 +7,7 @@ from distopt.config.composition import base
 from distopt.config.grammar import parse
 from distopt.errors import ConfigError
 from distopt.schema.choices import packaged
-from distopt.schema.spelling import quoted
+from distopt.schema.spelling import quoted, spell_remedy
 
 
 def with_reader(overrides: Sequence[str], folder: str | None = None, name: str = "config") -> list[str]:
@@ -50,7 +50,8 @@ def _with_code(overrides: Sequence[str]) -> list[str]:
     values = override.sweep_iterator() if override.is_sweep_override() else [override.value()]
     names = [str(getattr(value, "text", value)) for value in values]
     if odd := [name for name in names if not name.rpartition(":")[0]]:
-        way = f"write dataset={odd[0]}:NAME" if odd[0].endswith(".py") else "sweep it in a command of its own"
+        named = spell_remedy("dataset", f"{odd[0]}:NAME")
+        way = f"write {named}" if odd[0].endswith(".py") else "sweep it in a command of its own"
         raise ConfigError(f"{chosen[-1]}: {odd[0]} names no function that returns a data set; {way}")
 
     def spelled(word: str) -> str:

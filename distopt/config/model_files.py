@@ -12,6 +12,7 @@ from typing import Any
 
 from distopt import plugins
 from distopt.errors import ConfigError, listed
+from distopt.schema.spelling import spell_remedy, unquoted
 from distopt.system.files.untrusted import BROKEN, reason, regular
 from distopt.system.terminal import say
 
@@ -32,7 +33,8 @@ def asked(overrides: Sequence[str]) -> bool:
 
 def _unquoted(value: str) -> str:
     """Return a value without the quotes and escapes of Hydra's grammar."""
-    return value.strip("'\"").replace("\\", "")
+    text = unquoted(value)
+    return value.strip("'\"").replace("\\", "") if text == value else text
 
 
 def plain(overrides: Sequence[str]) -> list[str]:
@@ -69,7 +71,8 @@ def settings(value: str) -> dict[str, Any]:
     defined = [node for node in tree.body if isinstance(node, ast.ClassDef | ast.FunctionDef)]
     names = [node.name for node in defined if isinstance(node, ast.ClassDef)] or [node.name for node in defined]
     if not match["attribute"] and len(names) != 1:
-        raise ConfigError(f"model={value}: it defines {listed(names) or 'nothing'}; write model={match['path']}:NAME")
+        named = spell_remedy("model", f"{match['path']}:NAME")
+        raise ConfigError(f"model={value}: it defines {listed(names) or 'nothing'}; write {named}")
     return {"name": f"{path}:{match['attribute'] or names[0]}", **COMMON}
 
 

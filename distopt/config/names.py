@@ -18,7 +18,7 @@ from distopt.config.grammar import parse
 from distopt.errors import ConfigError, listed
 from distopt.schema import GROUPS
 from distopt.schema.choices import SUFFIXES, described, descriptions, suggest
-from distopt.schema.spelling import quoted
+from distopt.schema.spelling import quoted, spell_remedy
 from distopt.settings import flat, shown
 from distopt.system.files.encodings import decoded
 from distopt.system.files.untrusted import BROKEN, read_mapping, reason, regular
@@ -94,7 +94,7 @@ def _no_choice(key: str, name: str, offered: Mapping[str, Sequence[str]]) -> str
     if group == "optimizer" and not meant and name in code_choices.installed("local"):
         meant = [f"local={name}"]
     if group in (*code_choices.MARKS, "model") and os.path.isfile(f"{name}.py"):
-        meant = [f"{group}={name}.py"]
+        meant = [spell_remedy(group, f"{name}.py")]
     told = unknown(f"{key}={name}", name, names, hint_at=meant[0] if len(meant) == 1 else suggest(group, name, names))
     if group == "dataset" and os.path.exists(name):
         return f"{told}; for your own data, give its format and its path, as in dataset=csv dataset.file=PATH"

@@ -10,6 +10,7 @@ from distopt.analysis.budgets import enlarge_budget
 from distopt.errors import ConfigError
 from distopt.runs.results import Run
 from distopt.schema.overrides import Overrides
+from distopt.schema.spelling import spell_override, spell_remedy
 
 
 def longer_command(run: Run, arguments: Sequence[str], has_checkpoint: bool = False) -> str | None:
@@ -20,21 +21,18 @@ def longer_command(run: Run, arguments: Sequence[str], has_checkpoint: bool = Fa
     """
     if not run.finished or run.info.get("launcher") == "replay" or not (changes := enlarge_budget(run)):
         return None
+    amendments = Overrides(changes)
     if run.config["name"] is not None:  # a run's folder is never overwritten
         endings = ("-longer" if n == 1 else f"-longer-{n}" for n in count(1))
         free = next(each for each in endings if not run.folder.with_name(run.folder.name + each).exists())
-        changes["name"] = f"{run.config['name']}{free}"
+        amendments = amendments.merge(Overrides.parse([spell_override("name", f"{run.config['name']}{free}")]))
     if has_checkpoint and run.config["schedule"]["name"] == "constant":
         folder = run.folder.relative_to(Path.cwd()) if run.folder.is_relative_to(Path.cwd()) else run.folder
-        return shlex.join(["distopt", "run", *Overrides({"resume": str(folder), **changes}).to_args()])
+        return f"distopt run {spell_remedy('resume', folder)} {shlex.join(amendments.to_args())}"
     if any(_sets(argument, "resume") for argument in arguments):
         return None
-    return _amend_command(arguments, changes)
-
-
-def _amend_command(arguments: Sequence[str], changes: dict[str, str]) -> str:
-    kept = [argument for argument in arguments if not _sets(argument, *changes)]
-    return shlex.join(["distopt", "run", *kept, *Overrides(changes).to_args()])
+    kept = [argument for argument in arguments if not _sets(argument, *amendments)]
+    return shlex.join(["distopt", "run", *kept, *amendments.to_args()])
 
 
 def _sets(argument: str, *keys: str) -> bool:

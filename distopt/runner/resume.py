@@ -40,6 +40,7 @@ from distopt.runs.recorder import unfinished
 from distopt.runs.schema import EXTENDED, INFO, check_mapping
 from distopt.schema import Affects, affects
 from distopt.schema.run import RELEASE
+from distopt.schema.spelling import spell_remedy
 from distopt.settings import changed, flat
 from distopt.system.files import bundle, formats
 from distopt.system.files.bundle import Bundle
@@ -94,7 +95,8 @@ def _find_named_attempt(config: Mapping[str, Any]) -> Path | None:
     recorded, located = read_contents(folder, stored, info), configuration.located(config)
     current = hash_files(located) | hash_sources(config)
     if changes := [key for key in find_changes(recorded, current) if key in current]:
-        way = f"`distopt run resume={folder}` continues it with its copy" if names_code(changes[0]) else "restore that"
+        resume = spell_remedy("resume", folder)
+        way = f"`distopt run {resume}` continues it with its copy" if names_code(changes[0]) else "restore that"
         began = f"its unfinished run began with {describe_change(changes[0], config)}"
         raise ResultsError(f"name={config['name']}: {began}; {way}, or choose another name")
     return folder if continues(config, stored, list_concealed(info)) else None
@@ -118,7 +120,7 @@ def kept_code(config: DictConfig, console: Console) -> dict[str, Bundle]:
 def explain_new_run(cut: Past, config: Mapping[str, Any], code: str) -> str:
     """Return a line about an unfinished run that is not resumed by itself."""
     line = f"starting a new run, as the unfinished one was computed {describe_difference(cut, config, code)}"
-    return line if cut.code == code else f"{line}; `distopt run resume={cut.folder}` continues it"
+    return line if cut.code == code else f"{line}; `distopt run {spell_remedy('resume', cut.folder)}` continues it"
 
 
 def require_same_inputs(experiment: Experiment) -> None:

@@ -10,8 +10,10 @@ from distopt.settings import shown
 
 #: control characters, line separators, overrides of the writing direction, and bytes of a file name that are no UTF-8
 UNPRINTABLE = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff\ufffe\uffff]")
+QUOTED_REMEDY = re.compile(r"""(?<!\w)'[\w.@+]+=('"'"'|[^'])*'(?!\w)""")  # within a message
 _PLAIN_TEXT = re.compile(r"[\w./:*?-]+", re.ASCII)
 _OTHER_TYPE = re.compile(r"null|true|false|-?(inf|nan|[\d_.]+(e-?[\d_]+)?)", re.IGNORECASE)
+_QUOTED = re.compile(r"""(["'])(\\.|(?!\1)[^\\])*\1""", re.DOTALL)
 _INTERPOLATION = re.compile(r"(\\*)\$\{")
 
 
@@ -47,6 +49,15 @@ def quoted(text: str) -> str:
     from hydra.core.override_parser.types import Quote, QuotedString
 
     return QuotedString(text, Quote.double).with_quotes()
+
+
+def unquoted(value: str) -> str:
+    """Return the text of a value that may be in Hydra's quotes."""
+    if not _QUOTED.fullmatch(value):
+        return value
+    from hydra.core.override_parser.overrides_parser import OverridesParser
+
+    return str(OverridesParser.create().parse_override(f"key={value}").value())
 
 
 def _spell_literally(value: Any) -> str:

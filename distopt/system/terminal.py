@@ -5,7 +5,9 @@ from functools import cache
 from textwrap import wrap
 from typing import TextIO
 
-from distopt.schema.spelling import UNPRINTABLE
+from distopt.schema.spelling import QUOTED_REMEDY, UNPRINTABLE
+
+_GLUE = "\uffff"  # no character; it stands for a space at which no line ends
 
 #: warnings of this process about the present run on Ray, which reach the user through the driver
 run_warnings: set[str] = set()
@@ -31,7 +33,9 @@ def warn_once(message: str) -> None:
 
 
 def wrapped(line: str, width: int, indent: str = "") -> list[str]:
-    """Return a line, broken at spaces if it is too long."""
+    """Return a line, broken at spaces if it is too long. A quoted remedy stays whole, so that it can be pasted."""
     if len(line) <= width:
         return [line]
-    return wrap(line, width, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+    glued = QUOTED_REMEDY.sub(lambda remedy: remedy[0].replace(" ", _GLUE), line)
+    parts = wrap(glued, width, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+    return [part.replace(_GLUE, " ") for part in parts]

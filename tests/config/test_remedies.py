@@ -9,9 +9,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 from omegaconf import OmegaConf
 
+from distopt.cluster import files
 from distopt.config import compose
-from distopt.schema.spelling import spell_override, spell_remedy
-from distopt.system.terminal import printable
+from distopt.errors import ConfigError, ResultsError
+from distopt.runs import recorder
+from distopt.schema.spelling import quoted, spell_override, spell_remedy, unquoted
+from distopt.system.terminal import printable, wrapped
 from tests.config.pasting import paste
 
 AWKWARD = [
@@ -65,3 +68,53 @@ def test_the_override_of_a_stored_setting_keeps_its_interpolation(monkeypatch):
 )
 def test_plain_values_get_no_needless_quotes(value, spelled):
     assert spell_remedy("key", value) == spelled
+
+
+FOLDER = 'Bob\'s "new" runs, $HOME (2)'
+
+
+def follow(message: object, start: str) -> list[str]:
+    """Return the words that a shell makes of the end of a message."""
+    return paste(str(message).rpartition(start)[2].replace(":NAME", ":second"))
+
+
+@pytest.mark.parametrize("group", ["model", "optimizer", "dataset"])
+def test_the_remedy_for_a_file_of_several_functions_can_be_pasted(tmp_path, group):
+    (file := tmp_path / FOLDER / "mine.py").parent.mkdir()
+    file.write_text("def first():\n    pass\n\n\ndef second():\n    pass\n")
+    with pytest.raises(ConfigError) as caught:
+        compose(paste(spell_remedy(group, file)))
+    config = compose(follow(caught.value, "; write "))
+    assert config[group]["factory" if group == "dataset" else "name"] == f"{file}:second"
+
+
+def test_the_command_for_a_calibrated_cluster_can_be_pasted(tmp_path):
+    told = files.write(
+        tmp_path / FOLDER / "cluster" / "our lab.yaml",
+        {"defaults": ["homogeneous", "_self_"], "name": "lab"},
+        "measured",
+    )
+    _, _, _, folder, *overrides = follow(told, "use it: ")
+    assert compose(overrides, folder).cluster.name == "lab"
+
+
+def test_the_remedy_for_a_folder_that_is_taken_can_be_pasted(tmp_path, monkeypatch):
+    (tmp_path / FOLDER).mkdir()
+    monkeypatch.setattr(recorder.checkpoints, "exists", lambda folder: True)
+    monkeypatch.setattr(recorder, "unfinished", lambda folder: True)
+    with pytest.raises(ResultsError) as caught:
+        recorder.require_place({"output": tmp_path, "name": FOLDER})
+    (word,) = follow(str(caught.value).removesuffix(", or choose another name"), "its run with ")
+    assert read(word) == str(tmp_path / FOLDER)
+
+
+@pytest.mark.parametrize("text", ["plain", FOLDER, "end\\"])
+def test_quotes_are_removed_as_hydra_does(text):
+    assert unquoted(quoted(text)) == unquoted(text) == text
+
+
+def test_a_long_line_is_not_broken_within_a_remedy():
+    remedy = spell_remedy("output", FOLDER)
+    assert wrapped(f"it isn't done; repeat all with {remedy} and it's done", 20) == [
+        *("it isn't done;", "repeat all with", remedy, "and it's done")
+    ]

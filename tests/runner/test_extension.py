@@ -151,6 +151,6 @@ def test_the_command_of_an_undertrained_run_continues_it(capsys):
         main(["run", *BOOTH.split(), "steps=21", "local.learning_rate=0.0001", "evaluate.every=1", "name=my run"]) == 0
     )
     (command,) = (line for line in capsys.readouterr().out.splitlines() if line.startswith("  distopt run"))
-    assert shlex.split(command)[2] == "resume=results/my run"
+    assert shlex.split(command)[2] == 'resume="results/my run"'
     continued = distopt.run(shlex.split(command)[2:])
     assert (continued.folder.name, continued.info["resumed"][0]["update"]) == ("my run-longer", 6)

@@ -24,6 +24,7 @@ from distopt.runner.executor.scheduler import Lost
 from distopt.runner.placement import count_devices, find_framework
 from distopt.runner.preparation import ensure_validated
 from distopt.runner.resources import Resources
+from distopt.schema.spelling import spell_remedy
 from distopt.system.files.untrusted import reason
 from distopt.system.gpus import JAX, Framework, build_environment
 
@@ -46,7 +47,7 @@ def connected(
         with suppress(ConfigError):  # such a run fails by itself
             valid.append(ensure_validated(config))
     if not all(map(is_virtual, valid)):
-        way = f"add launcher=sim, or give real workers launcher.address={address}"
+        way = f"add launcher=sim, or give real workers {spell_remedy('launcher.address', address)}"
         raise ConfigError(f"{KEY}={address}: is for simulated runs; {way}")
     for name, each in (pair for config in valid for pair in plugins.bundles(config).items()):
         if each.problem:

@@ -10,6 +10,7 @@ from distopt.config.request import parse_request
 from distopt.errors import ConfigError
 from distopt.schema.overrides import Overrides
 from distopt.schema.run import NAME
+from distopt.schema.spelling import spell_remedy
 from distopt.search.study.file import find_optimizer_file, read_yaml
 from distopt.search.tuning import settings as tuning
 from distopt.settings import FLAG, NAMED, TEXT, Check, list_of, number, or_null, problem, whole
@@ -99,7 +100,8 @@ def read_benchmark(name: str | Path | None = None) -> Benchmark:
     if name is not None:
         path = Path(name).expanduser()
         if path.suffix.lower() not in (".yaml", ".yml"):
-            raise ConfigError(f"{name}: give a benchmark as FILE.yaml, and a method as optimizer={name}")
+            method = spell_remedy("optimizer", name)
+            raise ConfigError(f"{name}: give a benchmark as FILE.yaml, and a method as {method}")
     given, _ = read_yaml(path)
     try:
         return _parse_benchmark(path, given)

@@ -13,7 +13,7 @@ from distopt.config import request, validate
 from distopt.errors import ConfigError, DistoptError
 from distopt.launchers.interface import is_virtual
 from distopt.schema.overrides import Overrides
-from distopt.schema.spelling import quoted
+from distopt.schema.spelling import quoted, spell_override
 from distopt.search.study.families import family
 from distopt.search.study.file import Asked
 from distopt.search.tuning.conditions import conditions
@@ -142,5 +142,5 @@ def _spell_fixed(contender: Contender) -> str:
     config = contender.config()
     fixed = Overrides({"local": config.local.name}).merge(contender.overrides.select(*METHOD))
     if short_name(fixed["optimizer"]) != fixed["optimizer"]:
-        return shlex.join(fixed.merge({"optimizer": config.optimizer.name}).to_args())
+        return shlex.join(fixed.merge(Overrides.parse([spell_override("optimizer", config.optimizer.name)])).to_args())
     return shlex.join(fixed.filter(lambda key: key != "optimizer").to_args())

@@ -124,3 +124,20 @@ def test_what_a_program_has_quoted_is_read_whole(texts, sep, quoting):
     rows = [[i, f"x{text}x", i % 2] for i, text in enumerate(["plain"] * 30 + texts)]
     csv.writer(file := io.StringIO(), delimiter=sep, quoting=quoting).writerows([["id", "text", "label"], *rows])
     assert read(file.getvalue(), f"{hash(file.getvalue())}.csv").table.to_numpy().tolist() == rows
+
+
+def test_a_comma_before_a_space_is_prose_in_a_table_of_texts():
+    table = pd.DataFrame({"text": ["Hello, world\nand more", *(f"Text {i}" for i in range(50))], "label": "good"})
+    pd.testing.assert_frame_equal(read(table.to_csv(index=False)).table, table)
+
+
+def test_the_lines_of_a_single_column_of_documents_are_no_rows():
+    table = pd.DataFrame({"label": ["One line", "Many\n" * 20 + "lines"] * 20})
+    pd.testing.assert_frame_equal(read(table.to_csv(index=False)).table, table)
+
+
+def test_a_stray_mark_is_found_where_the_next_quoted_text_closes_it():
+    rows = [[i, '"Two\nlines"', i % 2] for i in range(50)]
+    rows[20][1] = '"open'
+    with pytest.raises(ValueError, match="line 42: a quotation mark encloses the rows up to line 43"):
+        read(join([["id", "text", "label"], *rows], ","))

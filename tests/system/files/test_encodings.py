@@ -38,7 +38,7 @@ def test_a_table_is_decoded_wherever_its_accents_begin(tmp_path, plain_rows):
 
 @pytest.mark.parametrize("shift", range(3))
 def test_a_character_may_lie_across_the_end_of_a_block_or_of_the_sample(tmp_path, shift):
-    saved = "x" * (SAMPLE - 1 - shift) + "東,é\n" + "東京" * (BLOCKS * SAMPLE // 6)
+    saved = "x" * (SAMPLE - 1 - shift) + "東,é\n" + "東京東京東,\n" * (BLOCKS * SAMPLE // 17)
     assert read(tmp_path / "a", saved.encode()) == saved
 
 

@@ -1,7 +1,7 @@
 # your own arrays in a NumPy .npz file
 name: npz
 file: null  # path of the .npz file, required
-kind: classes  # what to predict: classes; numbers, which are scaled to mean 0 and standard deviation 1; or labels of 0 and 1
+kind: null  # what to predict: classes; numbers, which are scaled to mean 0 and standard deviation 1; or labels of 0 and 1; null: classes, unless the labels look like counts
 train_x: train_x  # name of the array of features, one row per sample
 train_y: train_y  # name of the array of labels; with kind=labels one column each
 validation_x: null  # names of the arrays to validate on; null: part of the training arrays is held out

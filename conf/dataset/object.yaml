@@ -2,7 +2,7 @@
 name: object
 factory: null  # file.py:function or module:function, required; it returns a data set, or a pair for training and validation
 arguments: {}  # of the factory, by name
-kind: classes  # arrays: fields stay as they are, for your own loss; auto: the same, and pairs of an array and a class index also suit any classifier; classes, numbers: labels are renumbered or standardized; tokens: the next one is predicted
+kind: null  # arrays: fields stay as they are, for your own loss; auto: the same, and pairs of an array and a class index also suit any classifier; classes, numbers: labels are renumbered or standardized; tokens: the next one is predicted; null: classes, unless the labels look like counts
 classes: null  # of kind=auto: the number of classes; null: the largest label, and one more
 augmentation: fresh  # random samples are drawn anew for every step; frozen: once, before training
 key: null  # name or position of the field by which partition=key, label and dirichlet divide; null: the class

@@ -152,4 +152,4 @@ SWAPPED, _UNGROUPED = {SWAPPED}, {_UNGROUPED}
     return {TRUTHS}.get(folded(cell), pd.to_numeric(tidy(cell), "coerce")) if value is None else value
 def find(cell, names):
     alike = [n for n in names if folded(n) == folded(cell)] or [n for n in names if parse(n) == parse(cell) < 2**53]
-    return alike[0] if len(alike) == 1 else cell"""
+    return alike[0] if len(alike) == 1 else tidy(cell)"""

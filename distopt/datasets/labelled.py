@@ -7,7 +7,7 @@ import numpy as np
 
 from distopt.datasets.dataset import Dataset, length
 from distopt.datasets.held_out import Holdout, Split
-from distopt.datasets.labels import TARGETS, RawLabels, has_fractions
+from distopt.datasets.labels import TARGETS, RawLabels, has_fractions, require_clear_task
 from distopt.datasets.notes import Notes
 from distopt.datasets.raw import RawSamples
 from distopt.datasets.spec import DataSpec
@@ -44,6 +44,8 @@ def label_samples(
         if shape is None and x.shape[1:] != features[0].shape[1:]:
             raise DataError(f"{origin}: training samples of shape {features[0].shape[1:]}, validation of {x.shape[1:]}")
     clients = number_keys(keys[0], len(labels.parts[0]), spec, origin)
+    if not spec.is_kind_given:
+        require_clear_task(labels)
     targets = TARGETS[spec.kind](labels)
     strata = clients if clients is not None and spec.partition == "key" else targets.strata
 

@@ -26,6 +26,7 @@ class RawLabels(NamedTuple):
     origin: str  # their file or function, for messages
     setting: str  # that names them, with its value
     columns: Sequence[str] = ()  # their names, if they have any
+    are_declared: bool = False  # a schema or a setting says that exactly these values are the classes
 
 
 class Targets(Protocol):
@@ -42,7 +43,7 @@ class _Classes(Targets):
     """One class per sample. Integers, strings and truth values become 0 .. classes - 1 in sorted order."""
 
     def __init__(self, labels: RawLabels) -> None:
-        parts, origin, setting, _ = labels
+        parts, origin, setting = labels[:3]
         if len({y.dtype.kind == "U" for y in parts}) > 1:  # one part has only the classes that look like numbers
             parts = [y.astype(str) for y in parts]
         values = np.concatenate(parts)
@@ -80,19 +81,14 @@ class _Classes(Targets):
 
     def _find_doubts(self, counts: np.ndarray, validation_counts: np.ndarray) -> Iterator[str]:
         names = self._names
-        if len(names) > FEW and counts.sum() < SMALL * len(names):
+        if len(names) > FEW and counts.sum() < SMALL * len(names) and not self._labels.are_declared:
             yield (
                 f"{len(names)} classes in {counts.sum():,} samples; is it a number to predict, or an identifier? "
                 "For regression set dataset.kind=numbers"
             )
-        elif _look_like_quantity(names, counts, next(iter(self._labels.columns), None)):
-            yield (
-                f"{len(names)} whole numbers from {_word(names[0])} to {_word(names[-1])} are taken as classes; "
-                "for a count or a measurement set dataset.kind=numbers"
-            )
         if not validation_counts.all():
             yield f"no sample to validate on for {listed(map(_word, names[validation_counts == 0]), NAMED)}"
-        if names.dtype.kind == "U":
+        if names.dtype.kind == "U" and not self._labels.are_declared:
             spellings = Counter(" ".join(name.split()).casefold() for name in names.tolist())
             if alike := [name for name in names.tolist() if spellings[" ".join(name.split()).casefold()] > 1]:
                 yield f"{listed(map(repr, alike), NAMED)} differ only in case or spaces, and are classes of their own"
@@ -127,7 +123,7 @@ class _MultiLabels(Targets):
     """Columns of 0 and 1. The combination of a sample's labels serves as its class for the split and for shards."""
 
     def __init__(self, labels: RawLabels) -> None:
-        parts, _, self._setting, columns = labels
+        parts, self._setting, columns = labels.parts, labels.setting, labels.columns
         self.parts = []
         for y in parts:
             y = y[:, None] if y.ndim == 1 else y
@@ -162,6 +158,18 @@ class _MultiLabels(Targets):
 TARGETS: dict[str, Callable[[RawLabels], Targets]] = {"classes": _Classes, "numbers": _Numbers, "labels": _MultiLabels}
 
 
+def require_clear_task(labels: RawLabels) -> None:
+    """Raise DataError if labels that are classes by default are whole numbers that look like a quantity."""
+    if labels.are_declared or any(y.dtype.kind not in "fiu" or has_fractions(y) for y in labels.parts):
+        return
+    names, counts = np.unique(np.concatenate(labels.parts), return_counts=True)
+    if 2 * len(names) <= counts.sum() and _look_like_quantity(names, counts, next(iter(labels.columns), None)):
+        raise DataError(
+            f"{labels.setting}: has {len(names):,} whole numbers from {_word(names[0])} to {_word(names[-1])}; for a "
+            "count or a measurement set dataset.kind=numbers, and for classes set dataset.kind=classes"
+        )
+
+
 def has_fractions(values: np.ndarray) -> bool:
     """Return whether some values are floats that are not whole, or not finite."""
     return values.dtype.kind == "f" and not (np.isfinite(values).all() and np.array_equal(values, np.floor(values)))
@@ -187,12 +195,16 @@ def _word(name: Any) -> str:
 
 
 def _look_like_quantity(names: np.ndarray, counts: np.ndarray, column: Any) -> bool:
-    """Return whether many classes look like a quantity: codes of classes count from 0 or 1, and have no thin tail."""
-    if names.dtype.kind not in "fiu" or len(names) <= SMALL:
+    """Return whether many whole numbers look like a quantity.
+
+    Codes of classes count from 0 or 1 and have no thin tail, or else are scattered and equally frequent.
+    """
+    balanced = counts.max() < 1.5 * counts.min()
+    is_scattered = len(np.unique(np.diff(names))) > 1
+    if len(names) <= SMALL or (balanced and is_scattered):
         return False
     coded = names[0] in (0, 1) and names[-1] - names[0] == len(names) - 1
     tail = SMALL * counts[-3:].mean() < counts.max()
     if column is None or CLASS_NAME.search(str(column)):
         return len(names) > FEW and not coded and (tail or len(names) > 5 * FEW)
-    balanced = counts.max() < 1.5 * counts.min()
     return bool(not coded or tail or (len(names) > FEW and not balanced and column not in ("target", "y")))

@@ -185,6 +185,18 @@ class Rows(Lazy):
         return self._array[rows if self._rows is None else self._rows[rows]].astype(self.dtype, copy=False)
 
 
+class Picked(Lazy):
+    """Some columns of another array of shape (N, d)."""
+
+    def __init__(self, array: Rowed, columns: Sequence[int]) -> None:
+        """Choose `columns` by their positions."""
+        self.dtype, self.shape = array.dtype, (len(array), len(columns))
+        self._array, self._columns = array, np.array(columns)
+
+    def __getitem__(self, rows: Any) -> np.ndarray:
+        return np.take(self._array[rows], self._columns, axis=-1)
+
+
 class Scaled(Lazy):
     """The rows (x - mean) / spread of an array of shape (N, d), in double precision and then as float32."""
 
@@ -251,6 +263,12 @@ def scaled(array: Any, mean: np.ndarray, spread: np.ndarray) -> Any:
 def select(array: Any, rows: np.ndarray | slice) -> Any:
     """Return some rows of an array; of one that is not in memory, without reading them."""
     return array[rows] if isinstance(array, np.ndarray) else array.select(rows)
+
+
+def select_columns(array: Any, columns: Sequence[int]) -> Any:
+    """Return some columns of an array of shape (N, d); of one that is not in memory, without reading them."""
+    picked = Picked(array, columns)
+    return picked[:] if isinstance(array, np.ndarray) else picked
 
 
 def read_slices(array: Rowed, starts: np.ndarray, length: int) -> np.ndarray:

@@ -1,6 +1,8 @@
 """The path of all data: read, hold out, fit or inherit the preprocessing, apply it."""
 
+import filecmp
 import os
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +16,7 @@ from distopt.datasets.raw import RawSamples
 from distopt.datasets.spec import DataSpec, InputFile, import_reader
 from distopt.datasets.tabular.formats import sources
 from distopt.datasets.transforms.base import Fitting
+from distopt.system.files import digest
 from distopt.system.files.image_folders import is_image_folder
 
 
@@ -22,6 +25,8 @@ def load_dataset(spec: DataSpec[Any], pretrained: Pretrained) -> Dataset | None:
     if (reader := import_reader(spec.name)) is None:
         return None
     spec = pretrained.adapt_spec(spec)
+    if pretrained.source.precedent.classes is not None:  # the trained model is a classifier
+        spec = spec._replace(is_kind_given=True)
     notes = Notes()
 
     raw: RawSamples = reader.read(spec, pretrained, notes)
@@ -42,9 +47,9 @@ def load_dataset(spec: DataSpec[Any], pretrained: Pretrained) -> Dataset | None:
 
 
 def _warn_of_files(spec: DataSpec[Any], pretrained: Pretrained, notes: Notes) -> None:
-    """Warn if the validation file is the training file, or if the reader is only a fallback."""
-    if len(spec.files) > 1 and _list_inodes(spec.files[0]) & _list_inodes(spec.files[1]):
-        notes.warn(f"{spec.files[1].setting}: is also dataset.file, so the model is validated on no new samples")
+    """Warn if the validation file is the training file or a copy of it, or if the reader is only a fallback."""
+    if len(spec.files) > 1 and (relation := _compare_files(*spec.files)):
+        notes.warn(f"{spec.files[1].setting}: {relation} dataset.file, so the model is validated on no new samples")
     if spec.guessed:
         model = "" if pretrained.tokenizer else " and a model such as model=gpt"
         if spec.name == "text":
@@ -57,7 +62,19 @@ def _warn_of_files(spec: DataSpec[Any], pretrained: Pretrained, notes: Notes) ->
         )
 
 
-def _list_inodes(file: InputFile) -> set[tuple[int, int]]:
+def _compare_files(training: InputFile, validation: InputFile) -> str | None:
+    """Return in words how two files are alike, if they share a shard or its content."""
+    with validation.reading():
+        for one, other in product(_list_shards(training), _list_shards(validation)):
+            if os.path.samefile(one, other):
+                return "is also"
+            if one.is_dir() and other.is_dir() and digest.of_file(one) == digest.of_file(other):
+                return "is a copy of"
+            if one.stat().st_size and filecmp.cmp(one, other, shallow=False):
+                return "is a copy of"
+    return None
+
+
+def _list_shards(file: InputFile) -> list[Path]:
     path = Path(file.path).expanduser()
-    paths = [path] if is_image_folder(path) else sources(file.path)
-    return {(state.st_dev, state.st_ino) for state in map(os.stat, paths)}
+    return [path] if is_image_folder(path) else sources(file.path)

@@ -69,8 +69,8 @@ def check_settings(settings: Mapping[str, Any], *, tokenized: bool = False) -> l
 def _for_pretrained(settings: Mapping[str, Any], keys: list[str]) -> list[str]:
     if settings.get("size") is not None:
         return [f"dataset.size={settings['size']}: the image processor of model=hf chooses the size; leave it out"]
-    if settings.get("categorical") is not None:
-        return ["dataset.categorical: model=hf reads texts, and no features; leave it out"]
+    if settings.get("categorical") not in (None, False, [settings.get("label")]):
+        return ["dataset.categorical: model=hf reads texts, and no features; leave it out, or name dataset.label"]
     if "context" in keys or "size" in keys:
         return []
     return [
@@ -118,7 +118,7 @@ def _of_documents(settings: Mapping[str, Any]) -> list[str]:
     problems = []
     for key in ("features", "categorical"):
         problems += [f"{told}: documents have no features; leave out dataset.{key}"] * (settings.get(key) is not None)
-    if settings.get("kind", "classes") != "classes":
+    if settings.get("kind") not in (None, "classes"):
         problems.append(f"{told}: the next byte is predicted; leave out dataset.kind")
     if find_scheme(settings).is_by_label and settings.get("key") is None:
         remedy = f"{_CHOOSE}, or set dataset.key to the column of the users"

@@ -38,6 +38,14 @@ def trusted_quotes(config: Mapping[str, Any]) -> bool:
     return is_older(config, than="0.12")
 
 
+def left_doubts(config: Mapping[str, Any]) -> bool:
+    """Return whether a run only warned of doubtful data, and folded and parsed declared columns like all others.
+
+    It kept rows of totals and the class −1, and hashed only 32 of the samples that it did not keep in memory.
+    """
+    return is_older(config, than="0.12")
+
+
 def scale_indicators(
     mean: np.ndarray, std: np.ndarray, remaining_mean: np.ndarray, remaining_std: np.ndarray
 ) -> tuple[np.ndarray, np.ndarray]:

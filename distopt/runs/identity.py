@@ -17,7 +17,7 @@ from typing import Any
 from distopt import plugins
 from distopt.errors import ResultsError
 from distopt.runs import code
-from distopt.schema import Affects, Text, affects, texts
+from distopt.schema import IMPLIED, Affects, Text, affects, texts
 from distopt.settings import flat
 from distopt.system.files import digest, hub
 
@@ -107,6 +107,9 @@ def identify(settings: Mapping[str, str], contents: Contents) -> dict[str, str]:
     defines the problem and else as `optimizer.code`, and its reads as `model.read_files`.
     """
     identified, reads = remove_code_folders(settings), select_reads(contents)
+    for key, implied in IMPLIED.items():
+        if identified.get(key) in (None, implied):
+            identified.pop(key, None)
     sources: dict[str, str] = {}
     for key, content in sorted(contents.items()):
         group = key.partition(".")[0]

@@ -11,6 +11,7 @@ from distopt.settings import Check
 __all__ = [
     "BUDGETS",
     "GROUPS",
+    "IMPLIED",
     "SAMPLE_BUDGETS",
     "SETTINGS",
     "VERSION_KEYS",
@@ -31,6 +32,7 @@ GROUPS = (
 )
 SETTINGS = run.SETTINGS | groups.SETTINGS | cluster.SETTINGS | dataset.SETTINGS
 VERSION_KEYS = frozenset(key for key, setting in SETTINGS.items() if setting.text & Text.VERSION)
+IMPLIED = {key: setting.implied for key, setting in SETTINGS.items() if setting.implied is not None}
 #: the settings that end a run by its length, and those of them that count samples, in their order of precedence
 BUDGETS = tuple(key for key, setting in SETTINGS.items() if setting.budget)
 SAMPLE_BUDGETS = tuple(key for key in BUDGETS if SETTINGS[key].budget is Budget.SAMPLES)

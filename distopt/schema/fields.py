@@ -58,6 +58,7 @@ class Setting(NamedTuple):
     formerly: Any = ...  # the value of those runs, if fingerprints have it
     by_choice: Mapping[str, Any] | None = None  # the same, by the name of its group's choice; others lack the key
     null_is_absent: tuple[str, ...] = ()  # the choices that got the key later; their fingerprints leave out its null
+    implied: Any = None  # the value for which its null stands; runs with either are equal
     text: Text = Text(0)
     adjustable: bool = False  # may change when a run is resumed, although it affects it
     budget: Budget | None = None

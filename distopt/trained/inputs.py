@@ -18,7 +18,7 @@ from distopt.datasets.tabular.options import TableOptions
 from distopt.datasets.tabular.ratings import SIDES, column_of, identifiers
 from distopt.datasets.tabular.svmlight import padded
 from distopt.datasets.transforms.columns import ColumnEncoder
-from distopt.datasets.transforms.parsing import parse_new_rows
+from distopt.datasets.transforms.new_rows import parse_new_rows
 from distopt.datasets.transforms.scaling import SinglePrecision
 from distopt.datasets.transforms.stored import restore_scaling
 from distopt.errors import DataError, listed
@@ -54,7 +54,7 @@ def _encode_rows(samples: Any, encoder: ColumnEncoder, encoding: Encoding) -> An
         table = pd.DataFrame(_shaped(_numbers(samples), (len(names),)))
     if encoder.fill is None:
         return table
-    cells, strays = parse_new_rows(table, encoder.types, encoding, WHAT)
+    cells, strays = parse_new_rows(table, encoder, encoding, WHAT)
     for warning in (*encoder.describe_ambiguous(table), *encoder.describe_unseen(cells), *strays):
         warnings.warn(f"{WHAT}: {warning}", stacklevel=7)  # the caller of `predict`
     return encoder.apply(cells)

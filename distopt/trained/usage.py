@@ -10,6 +10,7 @@ import numpy as np
 
 from distopt.adapters.layouts import SAME
 from distopt.datasets.tabular.delimited import list_pandas_arguments
+from distopt.datasets.transforms.columns import ColumnEncoder
 from distopt.datasets.transforms.pictures import ImageDecoder
 from distopt.datasets.transforms.stored import export_transforms
 from distopt.datasets.transforms.targets import export_decoding
@@ -72,6 +73,8 @@ def _describe_samples(saved: Saved) -> str:
     arguments = list_pandas_arguments(detected) | saved.encoding.cells
     if saved.encoding.fill is not None:  # the lines parse numbers, and pandas would make 1.1 of the category 1.10
         arguments["dtype"] = "str"
+    if (encoder := ColumnEncoder.restore(saved.encoding)) and encoder.gap_words:
+        arguments["keep_default_na"] = False
     return f"a DataFrame, as of pd.read_csv(file{''.join(f', {name}={value!r}' for name, value in arguments.items())})"
 
 

@@ -41,38 +41,17 @@ def ended(table, row):
 
 
 DOUBTFUL = {
-    "class is taken for its name, but sold or n": (
-        BASE.assign(sold=PLAIN.label, **{"class": WORDS.roof})[["sold", "class", "n"]],
-        {},
-    ),
-    "label is taken for its name, but target": (PLAIN.assign(target=WORDS.roof), {}),
-    "taken as classes.*kind=numbers": (BASE.assign(visits=RNG.poisson(12, ROWS)), {"label": "visits"}),
     "code alone determines": (PLAIN.assign(code=10 * PLAIN.label + BASE.n), {}),
     "roof alone determines": (WORDS.assign(label=WORDS.roof == "red"), {}),
     "u alone determines": (BASE.assign(label=BASE.u > 0.3), {}),
     "log alone determines": (SALES.assign(log=np.log(SALES.label)), NUMBERS),
     "inverse alone determines": (SALES.assign(inverse=1 / SALES.label), NUMBERS),
     "sum or difference of u, n": (BASE.assign(label=BASE.n - BASE.u), NUMBERS),
-    "index_col=caseId": (PLAIN.assign(caseId=RNG.permutation(9 * ROWS)[:ROWS]), {}),
-    "index_col=entry": (PLAIN.assign(entry=range(ROWS)).drop(index=[5, 70]), {}),
-    "401 of 401 is the total": (ended(SALES, SALES.sum()), NUMBERS),
-    "'Average' in column shop": (ended(SALES.assign(shop=WORDS.roof), {**SALES.mean(), "shop": "Average"}), NUMBERS),
     "outlier 7000": (ended(SALES, {"label": 7000}), NUMBERS),
     r"na_values=\[-999": (PLAIN.assign(u=BASE.u.mask(BASE.n == 1, -999)), {}),
-    "mass looks like numbers, but is left out": (PLAIN.assign(mass=SALES.label.astype(str) + " kg"), {}),
-    "1 lines before the table": ("1,,,,,0\n" + "1,2,3,4,5,0\n7,1,2,2,1,1\n" * 9, {"label": 5}),
-    "only it has roof": (WORDS.assign(**{"2024": BASE.u}), {"label": 0}),
     "model=hf dataset.label=mood": (
         pd.DataFrame({"text": WORDS.roof + " is a colour", "mood": PLAIN.label}),
         {"context": 8},
-    ),
-    "column gene merges the categories 'AA' = 'Aa' = 'aa', and is therefore left out": (
-        PLAIN.assign(gene=np.resize(["aa", "AA", "Aa"], ROWS)),
-        {},
-    ),
-    "column unit merges the categories 'MW' = 'mW', 'm2' = 'm²'; if": (
-        PLAIN.assign(unit=np.resize(["mW", "MW", "m2", "m²", "kg", " kg", "Missing", "MISSING"], ROWS)),
-        {},
     ),
 }
 
@@ -86,12 +65,8 @@ def test_a_doubtful_file_warns(told):
 @pytest.mark.parametrize(
     ("told", "settings"),
     [
-        ("index_col=caseId", {"index_col": "caseId"}),
-        ("index_col=entry", {"index_col": False}),
         ("u alone determines", {"features": ["u", "v"]}),
         (r"na_values=\[-999", {"na_values": ["-999"]}),
-        ("label is taken for its name, but target", {"label": "label"}),
-        ("only it has roof", {"label": 0, "header": True}),
     ],
 )
 def test_the_setting_that_a_warning_names_ends_it(told, settings):
@@ -109,8 +84,8 @@ def test_ordinary_tables_are_quiet(name):
 @pytest.mark.parametrize(
     ("change", "told"),
     [
-        ({"paid": "Y"}, "paid has y in 400 of 400 rows.*encoded as no"),
-        ({"paid": None}, "paid has no value"),
+        ({"paid": np.resize(["Y", "no"], ROWS)}, "paid has y in 200 of 400 rows.*encoded as no"),
+        ({"paid": np.resize([None, "no"], ROWS)}, "paid has no value"),
         ({"n": 1000 * BASE.n}, "mean of n"),
     ],
 )
@@ -119,6 +94,22 @@ def test_a_validation_file_that_is_written_otherwise_warns(change, told):
     table.assign(**change).to_csv("other.csv", index=False)
     (warning,) = read(table, validation_file="other.csv").warnings
     assert re.search(told, warning)
+
+
+@pytest.mark.parametrize("files", [("data", "copy"), ("part*", "copy")])
+def test_a_copy_of_the_training_file_warns(files):
+    for name, table in {
+        "data": PLAIN,
+        "part0": PLAIN[::-1],
+        "part1": PLAIN,
+        "copy": PLAIN,
+        "other": PLAIN.sort_values("u"),
+    }.items():
+        table.to_csv(name, index=False)
+    settings = {"name": "csv", "file": files[0]}
+    (warning,) = datasets.load(settings | {"validation_file": files[1]}).warnings
+    assert "copy: is a copy of dataset.file" in warning
+    assert datasets.load(settings | {"validation_file": "other"}).warnings == ()
 
 
 @pytest.mark.parametrize("names", ["0.5,1.5,2,label", "1100,1102,1104,ripe", "4000.5,3998.1,3990.2,ripe", "1,5,2,y"])

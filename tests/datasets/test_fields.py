@@ -205,3 +205,12 @@ def test_an_augmented_run_is_replayed_and_resumed_exactly(tmp_path):
     resumed = distopt.run([f"resume={cut(run)}"])
     assert resumed.info["resumed"][0]["update"] == 40
     np.testing.assert_equal(resumed.params, expected)
+
+
+def test_an_edit_of_any_augmented_sample_changes_the_hash():
+    class Edited(Noisy):
+        def __getitem__(self, i):
+            x, y = super().__getitem__(i)
+            return x + (i == 1), y
+
+    assert loaded(Noisy(size=200)).content == loaded(Noisy(size=200)).content != loaded(Edited(size=200)).content

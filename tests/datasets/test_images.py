@@ -140,7 +140,6 @@ def test_trained_models_and_stored_runs_keep_their_scaling():
 
 
 LOST = {
-    "100% of the images are blank": (LEVELS[..., None] * [0, 0, 0, 1] + [200, 0, 0, 0]).astype(np.uint8),
     "20% of the images are blank": np.concatenate([LEVELS[:8], 0 * LEVELS[8:]]).astype(np.uint8),
     "100% of the images are nearly blank": (LEVELS // 16).astype(np.uint8),
     "to 65535, which leaves most images nearly blank": np.where(LEVELS == 255, 65535, SCANS).astype(np.uint16),
@@ -156,25 +155,48 @@ def test_lost_content_warns(message):
     assert message in warning
 
 
+@pytest.mark.parametrize(
+    ("message", "arrays"),
+    [
+        ("100% .* without their transparency", (LEVELS[..., None] * [0, 0, 0, 1] + [200, 0, 0, 0]).astype(np.uint8)),
+        ("80% .* in 8 bits", [*(257 * LEVELS[:2]).astype(np.uint16), *LEVELS[2:].astype(np.uint16)]),
+    ],
+)
+def test_images_that_decoding_makes_blank_are_refused(message, arrays):
+    write_images("all", arrays)
+    with pytest.raises(DataError, match=message):
+        datasets.load(SPLITS)
+
+
 def test_pixels_that_are_no_numbers_are_refused():
     write_images("all", np.where(LEVELS, LEVELS, np.nan).astype(np.float32))
     with pytest.raises(DataError, match=r"0\.tif cannot be read .*NaN"):
         datasets.load(SPLITS)
 
 
-def follow_remedy(message):
-    overrides = shlex.split(message.rpartition(", set ")[2])
-    return datasets.load(SPLITS | dict(each.removeprefix("dataset.").split("=") for each in overrides))
+def follow_remedy():
+    with pytest.raises(DataError, match=r"for these classes set dataset\.grouped=true") as refusal:
+        datasets.load(SPLITS)
+    overrides = shlex.split(str(refusal.value).rpartition(" set ")[2])
+    return datasets.load(SPLITS | dict(each.removeprefix("dataset.").replace('"', "").split("=") for each in overrides))
 
 
-@pytest.mark.parametrize("folders", [("to learn", "to check"), ("x/x", "w/w"), ("fit", "test"), ("train", "eval")])
+@pytest.mark.parametrize("folders", [("to learn", "to check"), ("x/x", "w/w"), ("fit", "test")])
 def test_splits_of_any_name_get_a_remedy_that_works(folders):
     pictured(f"all/{folders[0]}", 5)
     pictured(f"all/{folders[1]}", 3)
-    (warning,) = datasets.load(SPLITS).warnings
-    data = follow_remedy(warning)
+    assert datasets.load(SPLITS | {"grouped": True}).encoding.classes.tolist() == sorted(
+        name.split("/")[0] for name in folders
+    )
+    data = follow_remedy()
     assert data.encoding.classes.tolist() == ["blue", "red"]
     assert (data.size, len(data.validation[1]), data.warnings) == (10, 6, ())
+
+
+def test_a_folder_beside_the_training_images_is_offered_for_validation():
+    pictured("all/train", 5)
+    pictured("all/eval", 3)
+    assert datasets.load(SPLITS).warnings[0].endswith("set dataset.validation_file=all/eval")
 
 
 def test_a_wrapping_folder_and_an_unlabelled_split_are_explained():
@@ -182,7 +204,27 @@ def test_a_wrapping_folder_and_an_unlabelled_split_are_explained():
     with pytest.raises(DataError, match=r"set dataset\.file=all/labelled$"):
         datasets.load(SPLITS)
     shutil.copytree("all/labelled/red", "all/unlabelled")
-    assert follow_remedy(datasets.load(SPLITS).warnings[0]).encoding.classes.tolist() == ["blue", "red"]
+    assert follow_remedy().encoding.classes.tolist() == ["blue", "red"]
+
+
+@pytest.mark.parametrize(
+    "folders",
+    [["ill/a", "ill/b", "well"], ["ill/train", "ill/test", "well/train", "well/test"]],
+    ids=["groups in one class", "splits in each class"],
+)
+def test_subfolders_that_are_no_classes_are_ordinary(folders):
+    for folder in folders:
+        Path("all", folder).mkdir(parents=True)
+        for i, levels in enumerate(LEVELS):
+            Image.fromarray(levels.astype(np.uint8)).save(f"all/{folder}/{i}.png")
+    data = datasets.load(SPLITS)
+    assert (data.encoding.classes.tolist(), data.warnings) == (["ill", "well"], ())
+
+
+def test_a_copy_of_the_training_folder_warns():
+    pictured("all", 2)
+    shutil.copytree("all", "copy")
+    assert "copy: is a copy of dataset.file" in load("images", file="all", validation_file="copy").warnings[0]
 
 
 def test_groups_within_classes_and_a_test_set_are_ordinary():

@@ -13,7 +13,7 @@ from tests.datasets.tables import RNG, load, save, table
 
 @pytest.mark.parametrize("name", ["csv", "parquet"])
 def test_table(tmp_path: Path, name: str) -> None:
-    loaded = load(name, file=save(table(), tmp_path / f"t.{name}"), validation_fraction=0.25)
+    loaded = load(name, file=save(table(), tmp_path / f"t.{name}"), validation_fraction=0.25, index_col=False)
     assert (loaded.shape, loaded.size, len(loaded.validation[1]), loaded.classes) == ((3,), 30, 10, 2)
     assert (loaded.train[0].dtype, loaded.train[1].dtype) == (np.float32, np.int32)
     assert np.allclose(loaded.train[0].mean(axis=0), 0, atol=1e-6)

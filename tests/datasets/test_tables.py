@@ -127,8 +127,7 @@ def test_a_named_column_that_numbers_the_rows_is_told(tmp_path: Path) -> None:
     text = lines("id,a,label", "{i},1.5,0", "{i},2,1")
     assert csv(tmp_path, text).told[0].endswith("1 feature: a; left out: id (row numbers)")
     found = csv(tmp_path, text.replace("id", "day"))
-    assert found.shape == (2,)
-    assert [words.split(";")[0] for words in found.warnings] == ["dataset.file: column day numbers the rows"]
+    assert (found.told[0].endswith("1 feature: a; left out: day (row numbers)"), found.warnings) == (True, ())
     assert csv(tmp_path, text, index_col=False).warnings == ()
     for index in ("id", 0):
         without = csv(tmp_path, text, index_col=index)
@@ -140,7 +139,9 @@ def test_a_named_column_that_numbers_the_rows_is_told(tmp_path: Path) -> None:
 
 def test_a_feature_that_is_the_label_is_told(tmp_path: Path) -> None:
     found = csv(tmp_path, lines("a,target,label", "1,0,0", "1.5,1,1"))
-    assert "column target is the label once more" in found.warnings[0]
+    assert found.told[0].endswith("left out: target (the label once more)")
+    named = csv(tmp_path, lines("a,target,label", "1,0,0", "1.5,1,1"), features=["a", "target"])
+    assert "column target is the label once more" in named.warnings[0]
 
 
 def test_columns_without_a_name(tmp_path: Path) -> None:
@@ -175,7 +176,9 @@ def test_a_number_to_predict_is_no_class(tmp_path: Path) -> None:
     with pytest.raises(DataError, match=r"dataset.label=price: 60 different values in 60 samples of .*"):
         csv(tmp_path, prices, label="price")
     coarse = lines("a,price", *(f"{i % 7},{100_000 + 37 * (i % 25)}" for i in range(ROWS)))
-    found = csv(tmp_path, coarse, label="price")
+    with pytest.raises(DataError, match="has 25 whole numbers from 100000 to 100888; for a count"):
+        csv(tmp_path, coarse, label="price")
+    found = csv(tmp_path, coarse, label="price", kind="classes")
     assert "25 classes in 60 samples; is it a number to predict" in found.warnings[0]
     names = lines("a,who", *(f"{i % 7},person {i}" for i in range(ROWS)))
     with pytest.raises(DataError, match="60 different values"):
@@ -198,7 +201,7 @@ def test_a_class_that_pandas_takes_for_missing(tmp_path: Path, name: str) -> Non
 
 @pytest.mark.parametrize(
     "values",
-    [[f"{i}.0" if i % 7 else "?" for i in range(ROWS)], [i if i % 7 else None for i in range(ROWS)]],
+    [[f"{3 * i}.0" if i % 7 else "?" for i in range(ROWS)], [3 * i if i % 7 else None for i in range(ROWS)]],
     ids=["text", "numbers"],
 )
 def test_gaps_in_parquet_are_imputed(tmp_path: Path, values: list) -> None:

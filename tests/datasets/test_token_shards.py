@@ -119,5 +119,22 @@ def test_megatrons_index_is_not_read_as_tokens():
     assert (data.validation[0][:].tolist(), data.warnings) == (datasets.load(SETTINGS).validation[0][:].tolist(), ())
     with pytest.raises(DataError, match=r"web\.idx: is Megatron's index of documents; name the \.bin"):
         datasets.load({**SETTINGS, "file": "web.idx"})
+
+
+@pytest.mark.parametrize(("pattern", "remedy"), [("web*", "web*.bin"), ("web.*", "web.*bin")])
+def test_a_pattern_that_matches_other_files_is_refused(pattern, remedy):
+    Path("web.bin").write_bytes(TOKENS.astype("<u2").tobytes())
     Path("web.json").write_text("{}")
-    assert "several types, such as web.bin" in datasets.load(by_prefix).warnings[0]
+    with pytest.raises(DataError, match=r"matches web\.json besides shards such as web\.bin") as refusal:
+        datasets.load({**SETTINGS, "file": pattern})
+    assert str(refusal.value).endswith(f"set 'dataset.file={remedy}'")
+    assert datasets.load({**SETTINGS, "file": remedy}).detected["file"]["files"] == 1
+
+
+@pytest.mark.parametrize("names", [("web.bin", "web.npy"), ("web.aa", "web.ab"), ("web.000", "web.001")])
+def test_shards_may_have_several_suffixes(names):
+    for name in names:
+        save = np.save if name.endswith(".npy") else lambda file, tokens: tokens.tofile(file)
+        save(name, TOKENS.astype("<u2"))
+    data = datasets.load({**SETTINGS, "file": "web*"})
+    assert (data.detected["file"]["files"], data.warnings) == (2, ())

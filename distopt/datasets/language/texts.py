@@ -8,7 +8,7 @@ from distopt.datasets.labels import RawLabels
 from distopt.datasets.language import documents
 from distopt.datasets.notes import Notes
 from distopt.datasets.raw import RawSamples
-from distopt.datasets.tabular import doubts, frames, table_labels
+from distopt.datasets.tabular import ambiguities, doubts, frames, table_labels
 from distopt.datasets.tabular.options import TableSpec, inherit_reading
 from distopt.datasets.tabular.roles import key_in, labels_in
 from distopt.datasets.transforms.tokenizer import Tokenizer
@@ -21,13 +21,16 @@ def read(spec: TableSpec, tokenizer: Tokenizer, source: Source, notes: Notes) ->
     spec = inherit_reading(spec, source.precedent)
     tables = frames.read(spec.files, spec.options)
     training = tables[spec.file]
+    for file, table in tables.items():
+        ambiguities.require_clear_start(table, file, spec)
     label_columns = labels_in(training, spec, source)
     key_column = key_in(training, spec)
     text_column = documents.find_text_column(training, spec.file, spec, besides=[*label_columns, key_column])
+    ambiguities.require_clear_label(training, label_columns[0], spec, [text_column])
 
     tokens, y, keys = [], [], []
     for file, table in tables.items():
-        frame, unlabelled = table_labels.drop_unlabelled(table, label_columns, file, spec.options)
+        frame, unlabelled = table_labels.drop_unlabelled(table, label_columns, file, spec)
         texts = frame.table[frame.column(text_column, "text", file.path)].astype(str).fillna("")
         tokens.append(tokenizer.padded(texts.tolist(), spec.context))
         y.append(table_labels.labels_of(frame, training, label_columns, file, spec))
@@ -47,7 +50,7 @@ def read(spec: TableSpec, tokenizer: Tokenizer, source: Source, notes: Notes) ->
     notes.warn(*doubts.of_label(training, label_columns[0], spec.options))
 
     labels = RawLabels(y, spec.file.path, f"dataset.label=[{','.join(label_columns)}]", label_columns)
-    labels = table_labels.unify_spellings(labels, notes)
+    labels = table_labels.settle_classes(labels, tables, spec, notes)
     raw = label_samples([part[:, :longest] for part in tokens], labels, spec, notes, keys=keys)
 
     def assemble(split: Split) -> Dataset:

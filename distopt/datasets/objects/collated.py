@@ -4,7 +4,7 @@ A module that runs eagerly reads and collates the samples in each step, under th
 """
 
 import json
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import numpy as np
@@ -34,7 +34,7 @@ class Collate:
     def __init__(self, sources: Sequence[Source], classes: np.ndarray | None, *, fresh: bool) -> None:
         self.classes = classes  # of the first source's samples, for `choose_example`
         self._sources, self._fresh = sources, fresh
-        self._signature = _hash_samples(sources, floats=False)
+        self._signature = _hash_probed(sources, floats=False)
         self._verified = True
 
     def __setstate__(self, state: dict[str, Any]) -> None:
@@ -60,7 +60,7 @@ class Collate:
         if self._verified:
             return
         same_sizes = all(source.length() == source.size for source in self._sources)
-        if not same_sizes or _hash_samples(self._sources, floats=False) != self._signature:
+        if not same_sizes or _hash_probed(self._sources, floats=False) != self._signature:
             raise DataError(
                 f"{self._sources[0].where}: gives a worker other samples than the driver; make and split the data "
                 "inside the function, with a fixed seed, and give every node the same files"
@@ -77,14 +77,17 @@ def read(spec: ObjectSpec, sources: Sequence[Source], notes: Notes) -> RawSample
         )
     fields = fields_of(sources[0].drawn([0])[0])
     label, key = _find_label(fields), find_key(spec.key, fields, where)
-    parts, first = [], 0
+    parts, hashes, first = [], [], 0
     for source in sources:
-        names = _read_names(source, [field for field in dict.fromkeys((label, key)) if field])
+        names, own_hashes = _scan(source, [field for field in dict.fromkeys((label, key)) if field])
+        hashes += own_hashes
         parts.append(Part({NUMBER: np.arange(first, first + source.size, dtype=np.int32)}, names, {}, []))
         first += source.size
     raw = unchanged.collect_fields(spec, sources, parts, Roles([NUMBER], [], label, key, [NUMBER]), notes)
     columns = [array for part in parts for array in part.names.values()]
-    content = digest.of_arrays([np.array([_hash_samples(sources, floats=True)]), *columns])
+    if not spec.settles_doubts:
+        hashes = [_hash_probed(sources, floats=True)]
+    content = digest.of_arrays([np.array(hashes), *columns])
     classes = _number_classes(sources[0], fields, parts[0].names.get(label) if label else None)
     collate = Collate(sources, classes, fresh=spec.options.augmentation == "fresh")
 
@@ -122,23 +125,31 @@ def _number_classes(source: Source, fields: Sequence[Field], labels: np.ndarray 
     return classes
 
 
-def _read_names(source: Source, fields: Sequence[Field]) -> dict[Field, np.ndarray]:
-    """Return the label and the key of all samples."""
+def _scan(source: Source, fields: Sequence[Field]) -> tuple[dict[Field, np.ndarray], list[str]]:
+    """Return the label and the key of all samples, and hashes of all that they hold."""
     collators = [Collator(source.where, field._replace(shape=()), is_name=True) for field in fields]
     columns: dict[Field, list[np.ndarray]] = {field: [] for field in fields}
-    for numbers in source.stretches() if fields else ():
+    hashes = []
+    for numbers in source.stretches():
         samples = source.drawn(numbers)
+        hashes.append(digest.of_arrays(_list_arrays(samples, floats=True)))
         for field, collator in zip(fields, collators, strict=True):
             columns[field].append(collator.stacked(numbers, samples))
-    return {field: np.concatenate(parts) for field, parts in columns.items()}
+    return {field: np.concatenate(parts) for field, parts in columns.items()}, hashes
 
 
-def _hash_samples(sources: Sequence[Source], *, floats: bool) -> str:
+def _hash_probed(sources: Sequence[Source], *, floats: bool) -> str:
     """Return a hash of some samples of each source. Another processor may round their floats differently."""
     arrays = [np.array([source.size for source in sources])]
-    for sample in (sample for source in sources for sample in source.drawn(probed(source))):
-        for array in find_leaves(sample):
-            arrays.append(np.array(array.shape))
-            if floats or array.dtype.kind != "f":
-                arrays.append(array.ravel())
+    for source in sources:
+        arrays += _list_arrays(source.drawn(probed(source)), floats=floats)
     return digest.of_arrays(arrays)
+
+
+def _list_arrays(samples: Sequence[Any], *, floats: bool) -> Iterator[np.ndarray]:
+    """Yield the shape and the values of each array in some samples."""
+    for sample in samples:
+        for array in find_leaves(sample):
+            yield np.array(array.shape)
+            if floats or array.dtype.kind != "f":
+                yield array.ravel()

@@ -11,7 +11,7 @@ from distopt.datasets.objects.on_demand import Probe, Reader, probed
 from distopt.datasets.objects.roles import UNCHANGED, Roles
 from distopt.datasets.objects.source import ObjectSpec, Source
 from distopt.errors import DataError
-from distopt.system.files import memory
+from distopt.system.files import digest, memory
 from distopt.system.files.untrusted import need
 from distopt.tasks.fields import Field
 
@@ -61,6 +61,8 @@ class _Scan:
         self._on_demand = fresh if probe.random else streams
         self._kept: dict[Field, list[np.ndarray]] = {it.field: [] for it in self.collators}
         self._names = {it: self._listed(it) if self._on_demand and self._large else [] for it in named}
+        self._is_hashed = self._on_demand and probe.repeatable and not self._large and spec.settles_doubts
+        self._hashes: list[str] = []  # of the samples that are read, and not kept
         even = all(len(lengths) < 2 for lengths in self._lengths.values())
         if not (self._on_demand and self._large and even and all(self._names.values())):
             self._read(each, seeded=probe.random and (fresh or not changed))
@@ -77,6 +79,8 @@ class _Scan:
             samples = source.drawn(numbers) if seeded else source.read(numbers)
             for field, array in self._stacked(numbers, samples).items():
                 self._kept[field] += [] if self._on_demand else [array]
+                if self._is_hashed:
+                    self._hashes.append(digest.of_arrays([array]))
             for field, collator in self._named.items():
                 self._names[field].append(collator.stacked(numbers, samples))
 
@@ -117,6 +121,8 @@ class _Scan:
             *(reader.example if self._on_demand or self._large else arrays),
             *fixed,
         ]
+        if self._hashes:
+            hashed.append(np.array(self._hashes))
         return Part(dict(zip(fields, arrays, strict=True)), names, padded, hashed)
 
 

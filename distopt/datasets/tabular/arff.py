@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable
 
+MISSING = "?"
 _QUOTED = r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*\""""
 _ATTRIBUTE = re.compile(rf"@attribute\s+({_QUOTED}|[^\s{{]+)\s*(\w*)", re.IGNORECASE)
 _VALUE = re.compile(rf"""({_QUOTED}|[^,\t%\s][^,\t%\r\n]*|(?<=,)(?= *,))|%.*""")

@@ -19,6 +19,7 @@ ROWS = 1024  # that are decoded together
 BUFFER = 1 << 18  # bytes of a column that are read together; without, all that a row group has of it
 END = b"\xff\xff\xff\xff\0\0\0\0"  # of a stream that was written to its end
 DICTIONARY, BATCH = 2, 3  # kinds of messages in a stream
+NO_CLASS = -1  # in a `ClassLabel` of Hugging Face
 STATE, PARTS = "state.json", "dataset_dict.json"  # of a folder that was saved
 
 
@@ -34,7 +35,8 @@ class Parquet:
             self.schema: pa.Schema = _distinct(opened.schema_arrow)
             self.rows: int = opened.metadata.num_rows
             written = (opened.metadata.metadata or {}).get(b"ARROW:schema")  # only it has dictionaries of numbers
-        self.categorical = _list_categorical(_decode_schema(written) if written else self.schema)
+        declared = _decode_schema(written) if written else self.schema
+        self.categorical, self.class_labels = _list_categorical(declared), _list_class_labels(declared)
 
     def table(self, names: Sequence[str]) -> "pa.Table":
         """Return columns by name; raises one of `BROKEN`."""
@@ -86,7 +88,7 @@ class Saved:
             if not schema.equals(schemas[0]):
                 raise ValueError(f"{each.name} has other columns than {self._paths[0].name}")
         self.schema: pa.Schema = _distinct(schemas[0])
-        self.categorical = _list_categorical(self.schema)
+        self.categorical, self.class_labels = _list_categorical(self.schema), _list_class_labels(self.schema)
 
     def table(self, names: Sequence[str]) -> "pa.Table":
         """Return columns by name; raises one of `BROKEN`."""
@@ -160,10 +162,14 @@ def _list_categorical(schema: "pa.Schema") -> set[str]:
     names = {field.name for field in schema if is_dictionary(field.type) and not is_floating(field.type.value_type)}
     with suppress(AttributeError, KeyError, TypeError, ValueError):  # metadata are optional, and may be anything
         names |= {it["name"] for it in schema.pandas_metadata["columns"] if it["pandas_type"] == "categorical"}
+    return names | _list_class_labels(schema)
+
+
+def _list_class_labels(schema: "pa.Schema") -> set[str]:
     with suppress(AttributeError, KeyError, TypeError, ValueError):
         features = json.loads(schema.metadata[b"huggingface"])["info"]["features"]
-        names |= {name for name, it in features.items() if isinstance(it, dict) and it.get("_type") == "ClassLabel"}
-    return names
+        return {name for name, it in features.items() if isinstance(it, dict) and it.get("_type") == "ClassLabel"}
+    return set()
 
 
 def _distinct(schema: "pa.Schema") -> "pa.Schema":

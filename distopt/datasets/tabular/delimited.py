@@ -23,9 +23,17 @@ PARSED_GAPS = ("", "NA", "N/A", "n/a", "NaN", "nan", "NULL", "null", "#N/A")
 
 
 def tables(
-    path: Path, dialect: Dialect, options: TableOptions, texts: Collection[str] = (), rows: int | None = None
+    path: Path,
+    dialect: Dialect,
+    options: TableOptions,
+    texts: Collection[str] = (),
+    rows: int | None = None,
+    literal: Collection[str] = (),
 ) -> Iterator["pd.DataFrame"]:
-    """Yield a table whole, or in pieces of `rows` rows; the columns `texts` are not parsed as numbers."""
+    """Yield a table whole, or in pieces of `rows` rows; the columns `texts` are not parsed as numbers.
+
+    Nor are the `literal` ones, in which words such as `NA` stay too.
+    """
     import pandas as pd
 
     if dialect.is_quoted and not dialect.arff and not options.trusts_quotes:
@@ -35,9 +43,14 @@ def tables(
         "sep": {SPACE: r"\s+", "::": UNIT}.get(dialect.sep, dialect.sep),
         "decimal": dialect.decimal,
         "quoting": csv.QUOTE_MINIMAL if dialect.is_quoted else csv.QUOTE_NONE,
-        "dtype": dict.fromkeys(texts, str),
+        "dtype": dict.fromkeys([*texts, *literal], str),
         **_gaps(options),
     }
+    if literal:
+        given = _gaps(options._replace(keep_default_na=False))["na_values"]
+        arguments["na_values"] = dict.fromkeys(arguments["names"], arguments["na_values"]) | dict.fromkeys(
+            literal, given
+        )
     with text.opened(path, dialect.encoding, CSV_ROOM, newline="") as file:
         for _ in range(dialect.first):
             file.readline()

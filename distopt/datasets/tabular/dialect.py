@@ -38,7 +38,7 @@ class Dialect(NamedTuple):
     names: list[str]  # of the columns; empty where the header has none
     first: int  # lines before the first sample
     regular: float  # the share of the first lines that have as many columns as the table
-    skipped: int = 0  # lines before the first sample that look like samples
+    skipped: Sequence[int] = ()  # the lines before the first sample that look like samples
     arff: bool = False
     subheaders: int = 0  # rows between the header and the first sample, such as units
     inherited: Sequence[str] = ()  # the settings that come from the first table, and that the file alone would not get
@@ -96,14 +96,20 @@ def detect(path: Path, options: TableOptions) -> Dialect:
         with suppress(ValueError):
             own = _decimal(body, sep, "")
         inherited += describe_inherited_decimal(chain.from_iterable(samples), decimal, own)
-    before = [row for line, row in rows.items() if line < first and line != title and len(row) == width]
-    lost = sum(2 * sum(number(cell, decimal) is not None for cell in row) > sum(map(bool, row)) for row in before)
+    before = [line for line, row in rows.items() if line < first and line != title and len(row) == width]
+    lost = [line for line in before if _resembles_sample(rows[line], decimal)]
     if len(after := [row for line, row in rows.items() if line >= first]) >= FEWEST:
         regular = _width(after)[1]
     start = first if title is None else title
     subheaders = sum(start < line < first for line in rows)
     dialect = Dialect(encoding, start, title is not None, sep, decimal, names, first, regular, lost)
     return dialect._replace(subheaders=subheaders, inherited=inherited, is_quoted=is_quoted)
+
+
+def _resembles_sample(row: Row, decimal: str) -> bool:
+    """Return whether a row has several values, and most of them are numbers."""
+    filled = sum(map(bool, row))
+    return filled > 1 and 2 * sum(number(cell, decimal) is not None for cell in row) > filled
 
 
 def _lines(path: Path, encoding: str) -> list[str]:

@@ -1,12 +1,14 @@
 """Target leakage in a table: features that identify the rows, or that determine the label."""
 
+from functools import partial
+
 import numpy as np
 
 from distopt.datasets.cells import NUMBERS
 from distopt.datasets.mapped import Rowed, chunks, extent
 from distopt.datasets.tabular.conversion import Columns
 from distopt.datasets.tabular.options import TableSpec
-from distopt.datasets.tabular.roles import COUNTING, IDENTIFIER, Roles, counts_rows
+from distopt.datasets.tabular.roles import COUNTING, IDENTIFIER, ROW_NUMBERS, Roles, counts_rows
 from distopt.errors import listed
 
 ROWS, VALUES = 5000, 1 << 22  # most rows and values that are examined
@@ -14,38 +16,54 @@ EVIDENCE = 15  # a pattern counts if its probability by chance is below exp(-15)
 EXCEPTIONS = 0.01  # of the rows outside the largest class
 MARGIN = 0.2  # standard deviations; classes that lie further apart are well separated, and not cut from the feature
 TERMS = 200  # most features among which a sum is sought
+YEARS = (1700, 2200)  # between which consecutive numbers are dates, and so a feature
+COPY = "the label once more"
+
+
+def list_left_out(values: Columns, roles: Roles, spec: TableSpec) -> dict[str, str]:
+    """Return the features that number the rows or copy the label, each with that reason, unless no other one varies."""
+    x, y = _sample(values, roles)
+    least, most = extent(values.x)
+    codes, left_out = _rank(y), {}
+    for i, (name, kind) in enumerate(roles.features.items()):
+        if name in roles.named or least[i] == most[i]:
+            continue
+        is_copy = partial(_copies_label, numeric=kind == NUMBERS, spec=spec)
+        is_judged = kind == NUMBERS and spec.options.index_col is not False
+        may_count = most[i] - least[i] == len(values.y) - 1 or IDENTIFIER.fullmatch(name) or _ascends(x[:, i])
+        if is_copy(x[:, i], y, codes) and is_copy(_whole(values.x, i), values.y, _rank(values.y)):
+            left_out[name] = COPY
+        elif is_judged and may_count and _are_distinct(x[:, i]) and _numbers_rows(_whole(values.x, i), name):
+            left_out[name] = ROW_NUMBERS
+    varying = [name for i, name in enumerate(roles.features) if least[i] != most[i]]
+    return {} if left_out.keys() == {*varying} else left_out
 
 
 def found(values: Columns, roles: Roles, spec: TableSpec) -> list[str]:
-    """Return a warning for each such feature. Among `dataset.features`, only copies of the label count."""
-    size = min(len(values.y), ROWS, max(100, VALUES // len(roles.features)))
-    rows = np.sort(np.random.default_rng(0).choice(len(values.y), size, replace=False))
-    x, y, label = values.x[rows], values.y[rows], roles.labels[0]
-    chosen, regression = spec.options.features is not None, spec.kind == "numbers"
-    single = y.ndim == 1 and (y.dtype.kind in "fiu" and np.isfinite(y).all() if regression else True)
-    codes, (least, most) = np.unique(y, return_inverse=True)[1], extent(values.x)
-    single, warnings = single and codes.any(), []
+    """Return a warning for each feature that determines the label. Among `dataset.features`, only copies count."""
+    x, y = _sample(values, roles)
+    label, chosen, regression = roles.labels[0], spec.options.features is not None, spec.kind == "numbers"
+    codes, warnings = _rank(y), []
+    if not (_is_single(y, spec) and codes.any()):
+        return []
     way = "leave it out of dataset.features, or choose another dataset.label"
     for i, (name, kind) in enumerate(roles.features.items()):
         column, numeric = x[:, i], kind == NUMBERS
-        if least[i] == most[i]:
-            continue
-        judged = numeric and not chosen and spec.options.index_col is None
-        if single and (y.dtype.kind != "U" and np.array_equal(column, y) if numeric else _renames(column, codes)):
-            warnings.append(f"column {name} is the label once more; {way}")
-        elif judged and (
-            _identifies(column, name) or (most[i] - least[i] == len(values.y) - 1 and counts_rows(_whole(values.x, i)))
-        ):
-            warnings.append(
-                f"column {name} numbers the rows; leave it out with dataset.index_col={name}, "
-                "or keep it with dataset.index_col=false"
-            )
-        elif single and not chosen and _determines(column, codes, numeric=numeric, regression=regression):
+        if _copies_label(column, y, codes, numeric=numeric, spec=spec):
+            warnings.append(f"column {name} is {COPY}; {way}")
+        elif not chosen and _determines(column, codes, numeric=numeric, regression=regression):
             warnings.append(f"column {name} alone determines the label {label}; if that is a leak, {way}")
-    if single and regression and not chosen and len(terms := _terms(x, y)) > 1:
+    if regression and not chosen and len(terms := _terms(x, y)) > 1:
         names = listed(np.array([*roles.features])[terms], 5)
         warnings.append(f"the label {label} is a sum or difference of {names}; leave them out of dataset.features")
     return warnings
+
+
+def _sample(values: Columns, roles: Roles) -> tuple[np.ndarray, np.ndarray]:
+    """Return the features and labels of some rows, in their order."""
+    size = min(len(values.y), ROWS, max(100, VALUES // len(roles.features)))
+    rows = np.sort(np.random.default_rng(0).choice(len(values.y), size, replace=False))
+    return values.x[rows], values.y[rows]
 
 
 def _whole(x: Rowed, i: int) -> np.ndarray:
@@ -53,19 +71,54 @@ def _whole(x: Rowed, i: int) -> np.ndarray:
     return np.concatenate([rows[:, i].copy() for _, rows in chunks(x)])
 
 
-def _identifies(column: np.ndarray, name: str) -> bool:
-    """Return whether whole numbers hardly repeat under an identifier's name, or mostly count up by one."""
+def _rank(y: np.ndarray) -> np.ndarray:
+    return np.unique(y, return_inverse=True)[1]
+
+
+def _is_single(y: np.ndarray, spec: TableSpec) -> bool:
+    """Return whether each row has one label that suits `dataset.kind`."""
+    return y.ndim == 1 and (spec.kind != "numbers" or (y.dtype.kind in "fiu" and bool(np.isfinite(y).all())))
+
+
+def _ascends(column: np.ndarray) -> bool:
+    return bool((np.diff(column[~np.isnan(column)]) >= 0).all())
+
+
+def _are_distinct(column: np.ndarray) -> bool:
+    """Return whether a column has whole numbers that hardly repeat."""
     there = column[~np.isnan(column)]
-    if len(there) < COUNTING or (there % 1).any() or len(np.unique(there)) < 0.9 * len(there):
+    return len(there) >= COUNTING and not (there % 1).any() and len(np.unique(there)) >= 0.9 * len(there)
+
+
+def _numbers_rows(column: np.ndarray, name: str) -> bool:
+    """Return whether distinct whole numbers have an identifier's name, or mostly count up by one and are no years."""
+    if not _are_distinct(column):
         return False
-    named = IDENTIFIER.fullmatch(name) and name.casefold() != "number" and not name.casefold()[1:].endswith("index")
-    return bool(named) or bool((steps := np.diff(there)).min() >= 0 and np.mean(steps == 1) > 0.7)
+    if IDENTIFIER.fullmatch(name) and name.casefold() != "number" and not name.casefold()[1:].endswith("index"):
+        return True
+    there = column[~np.isnan(column)]
+    if YEARS[0] <= there.min() and there.max() <= YEARS[1]:
+        return False
+    return counts_rows(column) or (_ascends(there) and bool(np.mean(np.diff(there) == 1) > 0.7))
 
 
-def _renames(column: np.ndarray, codes: np.ndarray) -> bool:
-    """Return whether categories and labels determine each other."""
+def _copies_label(column: np.ndarray, y: np.ndarray, codes: np.ndarray, *, numeric: bool, spec: TableSpec) -> bool:
+    """Return whether a column equals the labels, or gives them other names or codes; `codes` are their ranks."""
+    if not _is_single(y, spec) or len(y) < COUNTING or not codes.any():
+        return False
+    if numeric and y.dtype.kind != "U" and np.array_equal(column, y):
+        return True
+    if numeric and (spec.kind == "numbers" or (column % 1).any()):
+        return False
     levels, first, places = np.unique(column, return_index=True, return_inverse=True)
-    return len(levels) == codes.max() + 1 and np.array_equal(codes[first][places], codes)
+    if len(levels) != codes.max() + 1 or not np.array_equal(codes[first][places], codes):
+        return False
+    return bool(_measure_surprise(codes) * (len(y) - len(levels)) > EVIDENCE)
+
+
+def _measure_surprise(codes: np.ndarray) -> float:
+    """Return the negative logarithm of the probability that two rows have the same label."""
+    return float(-np.log(np.sum((np.bincount(codes) / len(codes)) ** 2)))
 
 
 def _determines(column: np.ndarray, codes: np.ndarray, *, numeric: bool, regression: bool) -> bool:
@@ -76,7 +129,7 @@ def _determines(column: np.ndarray, codes: np.ndarray, *, numeric: bool, regress
     order = np.lexsort((codes[there], column[there]))
     x, y = column[there][order], codes[there][order]
     counts, steps, changes = np.bincount(y), np.diff(x), np.diff(y)
-    surprise = -np.log(np.sum((counts / len(y)) ** 2))  # that two rows have the same label
+    surprise = _measure_surprise(y)
     ties, changed = steps == 0, changes != 0
     if np.count_nonzero(ties & changed) > (allowed := EXCEPTIONS * (len(y) - counts.max())):
         return False

@@ -14,6 +14,7 @@ from distopt.datasets.raw import RawSamples
 from distopt.datasets.settings import rating_columns
 from distopt.datasets.spec import InputFile
 from distopt.datasets.tabular import frames
+from distopt.datasets.tabular.ambiguities import require_clear_start
 from distopt.datasets.tabular.doubts import describe_inheritance
 from distopt.datasets.tabular.frames import Frame
 from distopt.datasets.tabular.options import TableOptions, TableSpec, inherit_reading
@@ -50,6 +51,8 @@ def read(spec: TableSpec, pretrained: Pretrained, notes: Notes) -> RawSamples:
     spec = inherit_reading(spec, pretrained.source.precedent)
     options = spec.options._replace(keep_default_na=False, na_values=[""], index_col=False)  # NA is a name
     tables = frames.read(spec.files, options)
+    for file, frame in tables.items():
+        require_clear_start(frame, file, spec)
     table = _join_ratings(tables, spec, notes)
     user, users = pd.factorize(table["user"])
     item, items = pd.factorize(table["item"])

@@ -1,24 +1,26 @@
 """What each column of a table is for: the label, a feature of numbers or of categories, a text, or nothing."""
 
 import re
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
-from distopt.datasets.cells import CATEGORIES, LEVELS, NAMED_LEVELS, NUMBERS, STRAYS, distinct, folded, numbers
+from distopt.datasets.cells import CATEGORIES, LEVELS, NAMED_LEVELS, NUMBERS, STRAYS, folded, numbers
 from distopt.datasets.encoding import Source
 from distopt.datasets.labels import has_fractions
 from distopt.datasets.spec import InputFile
 from distopt.datasets.tabular.dialect import LABELS
 from distopt.datasets.tabular.frames import Frame, list_columns
 from distopt.datasets.tabular.options import TableOptions, TableSpec
+from distopt.datasets.tabular.spellings import are_slips, count_spellings
 from distopt.datasets.transforms.columns import ColumnEncoder
 from distopt.errors import DataError, listed
 
 if TYPE_CHECKING:
     import pandas as pd
 
-ONE_TEXT, ONE_CATEGORY = "one text", "one text in several spellings"  # why a column is left out
+ONE_TEXT, ROW_NUMBERS = "one text", "row numbers"  # why a column is left out
 FEW = 10  # different values up to which a column of numbers and words may be categories
 CLASSES = 30  # most different values of a column that is taken for the label unasked
 COUNTING = 10  # rows from which a column that counts them is no accident
@@ -33,6 +35,8 @@ class Roles(NamedTuple):
     labels: list[str]
     key: str | None
     left_out: dict[str, str]  # why, by name
+    named: Sequence[str] = ()  # the features in `dataset.categorical`
+    cased: Sequence[str] = ()  # the features whose categories may differ in case alone
 
 
 def roles_of(frame: Frame, spec: TableSpec, source: Source) -> Roles:
@@ -43,11 +47,15 @@ def roles_of(frame: Frame, spec: TableSpec, source: Source) -> Roles:
         frame.require_sound(frame.faults)
     labels, key = labels_in(frame, spec, source), key_in(frame, spec)
     categorical = [frame.column(name, "categorical", file) for name in spec.options.categorical or ()]
+    categorical = [name for name in categorical if name not in labels or spec.kind != "classes"]
     if trained:
         types = dict(zip(frame.find_all(trained.types), trained.types.values(), strict=True))
         if others := [name for name in categorical if types.get(name) != CATEGORIES]:
             raise source.refusal(f"has no categorical feature {others[0]}", "leave it out of dataset.categorical")
-        return _as_trained(frame, spec, source, Roles(trained.types, labels, key, {}))
+        named = [
+            name for name, own in zip(trained.types, frame.find_all(trained.types), strict=True) if own in categorical
+        ]
+        return _as_trained(frame, spec, source, Roles(trained.types, labels, key, {}, named, trained.cased))
     if chosen is not None:
         names = [frame.column(name, "features", file) for name in chosen]
         if both := [name for name in names if name in labels]:
@@ -58,10 +66,11 @@ def roles_of(frame: Frame, spec: TableSpec, source: Source) -> Roles:
     found = {name: _type(frame.table[name], decimal, spec.options, named=chosen is not None) for name in names}
     for name in found.keys() & {*categorical, *(frame.categorical if spec.options.follows_schema else ())}:
         is_named = chosen is not None or name in categorical
-        if found[name] not in (ONE_TEXT, ONE_CATEGORY) and _fits_one_hot(frame.table[name], spec.options, is_named):
+        is_one_text = found[name] == ONE_TEXT and frame.table[name].nunique() == 1
+        if not is_one_text and _fits_one_hot(frame, name, spec.options, is_named):
             found[name] = CATEGORIES
     if others := [name for name in categorical if found.get(name) != CATEGORIES]:
-        cause = f"is the label, or no feature with 2 to {NAMED_LEVELS:,} different values in {file}"
+        cause = f"is no label of classes, and no feature with 2 to {NAMED_LEVELS:,} different values in {file}"
         raise DataError(f"dataset.categorical={others[0]}: {cause}; leave it out")
     features = {name: what for name, what in found.items() if what in (NUMBERS, CATEGORIES)}
     left_out = {name: what for name, what in found.items() if name not in features}
@@ -74,13 +83,22 @@ def roles_of(frame: Frame, spec: TableSpec, source: Source) -> Roles:
         has = listed([f"{name} ({why})" for name, why in left_out.items()], 5) or "none"
         way = "; to classify texts, set model=hf" * ("text" in has)
         raise DataError(f"dataset.file={file}: no feature besides the label {', '.join(labels)}; others: {has}{way}")
-    return Roles(features, labels, key, left_out)
+    encoded = [name for name, kind in features.items() if kind == CATEGORIES]
+    cased = [name for name in encoded if name in categorical or _is_cased(frame, name, spec.options)]
+    return Roles(features, labels, key, left_out, categorical, cased)
 
 
-def _fits_one_hot(column: "pd.Series", options: TableOptions, is_named: bool) -> bool:
+def _is_cased(frame: Frame, name: str, options: TableOptions) -> bool:
+    """Return whether categories that differ in case stay apart. In doubt they do, since that loses nothing."""
+    return frame.is_literal(name, options) or not are_slips(count_spellings(frame.table[name], options.list_gaps()))
+
+
+def _fits_one_hot(frame: Frame, name: str, options: TableOptions, is_named: bool) -> bool:
     """Return whether a column that is said to be categorical has few enough values; an identifier has too many."""
-    levels = len({*map(folded, distinct(column)[1])} - options.list_gaps())
-    return options.clean and 0 < levels <= min(NAMED_LEVELS, NAMED_LEVELS if is_named else max(FEW, len(column) / 2))
+    column = frame.table[name]
+    counts = count_spellings(column, frame.list_gaps(name, options))
+    most = NAMED_LEVELS if is_named else min(NAMED_LEVELS, max(FEW, len(column) / 2))
+    return options.clean and 0 < len(counts) <= most
 
 
 def _as_trained(frame: Frame, spec: TableSpec, source: Source, roles: Roles) -> Roles:
@@ -190,12 +208,12 @@ def _type(column: "pd.Series", decimal: str, options: TableOptions, *, named: bo
         return "no values"
     strays = words.sum() <= STRAYS * present
     if strays or (2 * len(there) > present and column[words].nunique() <= 3 and len(np.unique(there)) > FEW):
-        judged = not named and options.index_col is None and IDENTIFIER.fullmatch(str(column.name))
-        return "row numbers" if judged and counts_rows(there) else NUMBERS
-    spellings = {text for text in distinct(column)[1] if folded(text) not in gaps}
+        judged = not named and options.index_col is not False and IDENTIFIER.fullmatch(str(column.name))
+        return ROW_NUMBERS if judged and counts_rows(there) else NUMBERS
+    spellings = count_spellings(column, gaps)
     levels = len({*map(folded, spellings)})
-    if levels == 1 and present == len(column):
-        return ONE_TEXT if len(spellings) == 1 else ONE_CATEGORY
+    if levels == 1 and present == len(column) and are_slips(spellings):
+        return ONE_TEXT
     return (
         CATEGORIES if levels <= (NAMED_LEVELS if named else min(LEVELS, present / 2)) else f"{levels:,} different texts"
     )

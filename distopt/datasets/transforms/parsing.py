@@ -1,22 +1,12 @@
 """From the cells of a table to raw values: float64, with NaN for a missing value and a code for a category."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from distopt.datasets.cells import (
-    NAMED_LEVELS,
-    NUMBERS,
-    SAMPLED,
-    decimal_of,
-    distinct,
-    folded,
-    list_gaps,
-    numbers,
-    tidy,
-)
+from distopt.datasets.cells import NAMED_LEVELS, NUMBERS, distinct, folded, numbers
 from distopt.datasets.encoding import Encoding
 from distopt.errors import DataError
 
@@ -34,6 +24,7 @@ class Cells:
     columns: Sequence[str]
     levels: Mapping[str, Sequence[str]]  # the categories of each categorical column, in the order of their codes
     left_out: Mapping[str, str]  # the table's other columns, each with the reason
+    confirmed: Collection[str] = ()  # the columns whose unseen categories are known to be new, and no other spellings
 
 
 class CellParser:
@@ -43,9 +34,14 @@ class CellParser:
         findings: plain JSON. `levels`: see `Cells`; `strays`: by column, their number and the first; `words`: all.
     """
 
-    def __init__(self, types: Mapping[str, str], gaps: frozenset[str], trained: Encoding) -> None:
-        """Take the type of each column, the texts of a missing value, and the encoding of a trained model."""
-        self._types, self._gaps = types, gaps
+    def __init__(
+        self, types: Mapping[str, str], gaps: Mapping[str, frozenset[str]], cased: Collection[str], trained: Encoding
+    ) -> None:
+        """Take by column its type and its texts of a missing value, and the encoding of a trained model.
+
+        The categories of the `cased` columns keep their spellings, and the others are `folded`.
+        """
+        self._types, self._gaps, self._cased = types, gaps, {*cased}
         self.known_strays = set() if trained.strays is None else set(map(str, trained.strays))
         levels: dict[str, list[str]] = {name: [] for name, kind in types.items() if kind != NUMBERS}
         self.findings: dict[str, Any] = {"levels": levels, "strays": {}, "words": []}
@@ -60,15 +56,16 @@ class CellParser:
                 values.append(self._code_categories(name, column, file))
         return np.stack(values, axis=1)
 
-    def describe_strays(self) -> list[str]:
-        """Return a warning for each column with strays."""
+    def describe_strays(self, columns: Collection[str]) -> list[str]:
+        """Return a warning for each of some columns that has strays."""
         return [
             f"column {name} has {count:,} values that are no numbers, such as {word!r}; they are imputed"
             for name, (count, word) in self.findings["strays"].items()
+            if name in columns
         ]
 
     def _parse_numbers(self, name: str, column: "pd.Series", decimal: str, file: str) -> np.ndarray:
-        values, is_stray = numbers(column, decimal, self._gaps)
+        values, is_stray = numbers(column, decimal, self._gaps[name])
         if is_stray.any():
             word = str(column.iloc[int(is_stray.argmax())])[:40]
             strays = {folded(cell)[:40] for cell in column[is_stray].unique()}
@@ -82,25 +79,12 @@ class CellParser:
     def _code_categories(self, name: str, column: "pd.Series", file: str) -> np.ndarray:
         rows, texts = distinct(column)
         known = {level: code for code, level in enumerate(self.findings["levels"][name])}
-        codes = [np.nan if word in self._gaps else known.setdefault(word, len(known)) for word in map(folded, texts)]
+        codes: list[float] = []
+        for text in texts:
+            word = folded(text)
+            category = text if name in self._cased else word
+            codes.append(np.nan if word in self._gaps[name] else known.setdefault(category, len(known)))
         if len(known) > 10 * NAMED_LEVELS:
             raise DataError(f"{file}: column {name} has over {len(known) - 1:,} categories; choose dataset.features")
         self.findings["levels"][name] = [*known]
         return np.array(codes, np.float64)[rows]
-
-
-def parse_new_rows(
-    table: "pd.DataFrame", types: Mapping[str, str], trained: Encoding, what: str
-) -> tuple[Cells, list[str]]:
-    """Parse the columns of a trained model, given in order; also return warnings if they have new strays."""
-    options = trained.cells
-    parser = CellParser(types, list_gaps(options.get("na_values"), options.get("keep_default_na", True)), trained)
-    columns = [column for _, column in table.items()]
-    texts = []
-    for column, kind in zip(columns, types.values(), strict=True):
-        if kind == NUMBERS and column.dtype.kind == "O":
-            texts += [tidy(cell) for cell in column.head(SAMPLED) if isinstance(cell, str)]
-    decimal = options.get("decimal", ".")
-    values = parser.parse(columns, decimal_of(texts, decimal)[0] or decimal, what)
-    warnings = [] if parser.known_strays.issuperset(parser.findings["words"]) else parser.describe_strays()
-    return Cells(values, list(types), parser.findings["levels"], {}), warnings

@@ -1,16 +1,18 @@
 """Checks that the subfolders of an image folder are its classes, and that none is left out unnoticed."""
 
 import os
-import shlex
+import re
 from collections import defaultdict
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 from distopt.errors import DataError, listed
-from distopt.system.files.image_folders import images_in, subfolders
+from distopt.schema.spelling import spell_remedy
+from distopt.system.files.image_folders import HELD_OUT, TRAINING, images_in, subfolders
 
 NAMED = 3  # folders in a message
+SPLIT = re.compile(r"train|test|(?<![a-z])(e?val|dev(?![a-z]))|label", re.IGNORECASE)  # in the name of a folder
 
 
 class _ClassFolder(NamedTuple):
@@ -21,31 +23,32 @@ class _ClassFolder(NamedTuple):
     subfolder_names: set[str]  # of those with images; empty if most images are in the folder itself
 
 
-def check_classes(folder: Path, images: Sequence[Path], setting: str) -> list[str]:
-    """Return a warning if the supposed classes look like splits, whose own subfolders are the classes.
+def require_clear_classes(folder: Path, images: Sequence[Path], setting: str, *, is_settled: bool) -> None:
+    """Raise DataError if the supposed classes look like splits, whose own subfolders are the classes.
 
-    Raises:
-        DataError: there is only one supposed class, and it has subfolders.
+    If it `is_settled` that they are none, only a single supposed class with subfolders is refused.
     """
     classes = _describe_classes(folder, images)
     divided = [each for each in classes.values() if len(each.subfolder_names) > 1]
     if not divided:
-        return []
+        return
     largest, *others = sorted(divided, key=lambda each: -each.image_count)
     inner_names = listed(sorted(largest.subfolder_names), NAMED)
-    remedy = shlex.quote(f"dataset.file={largest.path}")
+    remedy = spell_remedy("dataset.file", largest.path)
     if len(classes) == 1:
         raise DataError(f"{setting}: has only the class {listed(classes)}; for the classes {inner_names}, set {remedy}")
     lowercase_names = {name.lower() for name in largest.subfolder_names}
+    if is_settled or lowercase_names <= {*TRAINING, *HELD_OUT}:
+        return
     similar = [each for each in others if any(name.lower() in lowercase_names for name in each.subfolder_names)]
     if similar:
-        remedy += " " + shlex.quote(f"dataset.validation_file={similar[0].path}")
-    elif len(divided) == len(classes):  # each class has groups of its own, such as patients
-        return []
-    return [
-        f"{setting}: the folders {listed(classes, NAMED)} are taken as classes, but may be splits; if the classes are "
-        f"the subfolders {inner_names}, set {remedy}"
-    ]
+        remedy += " " + spell_remedy("dataset.validation_file", similar[0].path)
+    elif len(divided) == len(classes) or not any(map(SPLIT.search, classes)):  # groups of their own, such as patients
+        return
+    raise DataError(
+        f"{setting}: the folders {listed(classes, NAMED)} are classes or splits; for these classes set "
+        f"dataset.grouped=true, and for the classes {inner_names} set {remedy}"
+    )
 
 
 def find_unused_folders(root: Path, used: Sequence[Path]) -> list[Path]:

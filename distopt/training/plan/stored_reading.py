@@ -8,7 +8,7 @@ from typing import Any
 from distopt.datasets.spec import FILE_KEYS, DataSpec, InputFile
 from distopt.datasets.tabular.options import TableOptions
 from distopt.errors import ConfigError
-from distopt.migrations.preprocessing import trusted_quotes
+from distopt.migrations.preprocessing import left_doubts, trusted_quotes
 from distopt.runs.moved import find_stored_run
 from distopt.system.files import digest
 from distopt.system.files.untrusted import BROKEN
@@ -16,7 +16,11 @@ from distopt.training.plan import preprocessing, weights
 
 
 def adopt_stored_reading(spec: DataSpec[Any], config: Mapping[str, Any]) -> DataSpec[Any]:
-    """Return a spec whose files have the encodings of the run that it resumes, replays or starts from."""
+    """Return a spec whose files have the encodings of the run that it resumes, replays or starts from.
+
+    A run that it resumes or replays also keeps its samples.
+    """
+    spec = spec._replace(settles_doubts=not _continues_doubts(config))
     if not isinstance(spec.options, TableOptions):
         return spec
     with suppress(ConfigError, *BROKEN):  # whoever needs a damaged folder or file reports it
@@ -27,6 +31,16 @@ def adopt_stored_reading(spec: DataSpec[Any], config: Mapping[str, Any]) -> Data
             if resumed and trusted_quotes(stored_config) and _find_stored_key(spec.file, info):
                 spec = spec.with_options(trusts_quotes=True)
     return spec
+
+
+def _continues_doubts(config: Mapping[str, Any]) -> bool:
+    """Return whether a configuration resumes or replays a run that `left_doubts`; a stored replay does both."""
+    for folder in filter(None, (config.get("resume"), config.get("launcher", {}).get("trace"))):
+        with suppress(*BROKEN):
+            stored_config, _ = preprocessing.recorded(Path(folder).expanduser())
+            if stored_config and left_doubts(stored_config):
+                return True
+    return False
 
 
 def _find_source_run(config: Mapping[str, Any]) -> Path | None:

@@ -10,6 +10,7 @@ from rich.console import Console
 from distopt import plugins
 from distopt.analysis.tuning.result import TuningResult
 from distopt.config import request
+from distopt.config.identity import contents
 from distopt.errors import ConfigError
 from distopt.launchers.interface import is_virtual
 from distopt.schema.overrides import Overrides
@@ -28,6 +29,7 @@ from distopt.search.tuning import settings
 from distopt.search.tuning.contenders import build_contenders
 from distopt.search.tuning.workload import Entrants, Workload, build_workload
 from distopt.system.files import formats
+from distopt.training.plan.loading import reusing
 
 OUTPUT = Overrides({"output": "tuning"})  # apart from other runs, as there are many
 LISTS = {"cluster": "wan,stragglers", "workers": "4,8,16"}  # with an example
@@ -35,6 +37,7 @@ MOST = 100  # values of a list
 
 
 @plugins.frozen()
+@reusing(contents)
 def tune(arguments: Sequence[str], config_dir: str | None = None, console: Console | None = None) -> TuningResult:
     """Tune as `distopt tune` does without a study's file.
 

@@ -14,6 +14,7 @@ from scripts.bench import (
     memory,
     own_model_run,
     readers,
+    realistic_tuning,
     scan,
     sim,
     team,
@@ -46,7 +47,8 @@ PARTS = {
         each(waiting.command, waiting.COMMANDS)
         | {"folders": waiting.many_folders, "first_sweep": waiting.measure_first_sweep, "nodes": waiting.two_nodes}
         | {"round_sizes": waiting.measure_round_sizes, "own_loss": waiting.measure_own_loss}
-        | {"cnn": cnn_run.measure_run, "own_model": own_model_run.measure_run, "tuning": tuning.measure_tuning},
+        | {"cnn": cnn_run.measure_run, "own_model": own_model_run.measure_run, "tuning": tuning.measure_tuning}
+        | {"mnist_tuning": realistic_tuning.measure_tuning},
     ),
     "sim": Part(
         "Simulation",

@@ -91,11 +91,12 @@ def clean_process() -> Iterator[None]:
     """Collect a file's garbage after its last test, so that what it leaks always fails in that file.
 
     Commands and actors in threads must not set this process up anew. Each would freeze its garbage, and scan the
-    compilation cache.
+    compilation cache. Nor do they start processes unasked, since other tests have the other cores.
     """
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("distopt.system.garbage.look_rarely", lambda: None)
         patch.setattr("distopt.system.files.programs.keep", lambda: None)
+        patch.setattr("distopt.runner.core_plan.cores", lambda: 1)
         yield
     gc.collect()
     gc.freeze()

@@ -34,7 +34,7 @@ settings of the tuning, anywhere among the overrides:
   cost=bytes        in place of the time: updates, samples, tokens, epochs, bytes or bytes_up
   within=60         give every run so many seconds; reference: the time of its runs at its best setting
   reference=adag    the baseline optimizer; default: the first
-  processes=4       parallel processes, in simulation
+  processes=4       parallel processes in simulation, by default up to one per core
   address=auto      simulate on a Ray cluster, or HOST:PORT; with cpus_per_trial=1 and gpus_per_trial=1
   sampler=tpe       the search: tpe, quasi_random or coordinate (default), which brackets the learning rate,
                     crosses the other ranges in long strides, and refines the best setting

@@ -1,5 +1,6 @@
 """Simulated time: a cluster model gives the commit order and the clock, and this process trains."""
 
+import os
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from functools import partial
 
@@ -139,6 +140,8 @@ def _train_until_waiting(training: Training, run: int) -> Generator[News, None, 
 
 def _add_engine_details(outcome: Outcome, pool: Pool | None) -> Outcome:
     details = {**outcome.details, "vectorized": pool is not None}
+    if threads := os.environ.get("PJRT_NPROC"):  # whose number changes the rounding
+        details["threads"] = int(threads)
     if pool:
         details["worker_bytes_per_device"] = pool.device_bytes
     return outcome._replace(details=details)

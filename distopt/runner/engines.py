@@ -3,8 +3,6 @@
 from collections.abc import Mapping
 from typing import Any
 
-import jax
-
 from distopt import config as configuration
 from distopt.errors import DistoptError
 from distopt.launchers.inprocess.engine_plan import EnginePlan, plan_engine
@@ -27,12 +25,3 @@ def preview_engine(config: Mapping[str, Any]) -> EnginePlan | None:
 def may_train_together(config: Mapping[str, Any]) -> bool:
     """Return whether a run's `group_size` can exceed 1, without building the run."""
     return load_launcher(config).PLANS_ENGINE and not plan_checkpoints(config).is_asked
-
-
-def preview_small_run(config: Mapping[str, Any]) -> EnginePlan | None:
-    """Return the plan of a run that is so small that it leaves cores idle; None for any other run."""
-    if not load_launcher(config).PLANS_ENGINE or jax.default_backend() != "cpu":
-        return None
-    without_checkpoints = {**ensure_validated(config), "checkpoint": {"every": None, "seconds": None}}
-    plan = preview_engine(without_checkpoints)
-    return plan if plan and plan.group_size > 1 else None

@@ -136,16 +136,21 @@ def _check_runs(built: Sequence[BuiltRun], console: Console, said: set[str]) -> 
 
 def _show_inferences(experiment: Experiment, console: Console, said: set[str]) -> None:
     """Print how the user's data and model were understood, unless an earlier run has."""
+    for line in list_inferences(experiment):
+        if line not in said:
+            console.print(line, markup=False, soft_wrap=True, highlight=False)
+            said.add(line)
+
+
+def list_inferences(experiment: Experiment) -> list[str]:
+    """Return lines that say how the user's data and model were understood."""
     dataset = experiment.problem.dataset
     lines = list(dataset.told) if dataset else []
     lines += probes.told(experiment)
     lines += describe_muon(experiment)
     lines += describe_bounds(experiment)
     lines += _describe_workers(experiment)
-    for line in lines:
-        if line not in said:
-            console.print(line, markup=False, soft_wrap=True, highlight=False)
-            said.add(line)
+    return lines
 
 
 def _describe_workers(experiment: Experiment) -> list[str]:

@@ -1,10 +1,11 @@
 """Many runs: finished ones are not repeated, seeds are trained together, and one that fails does not end the rest."""
 
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, nullcontext
 from functools import lru_cache, partial
-from math import ceil, gcd
+from math import gcd
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -16,11 +17,13 @@ from distopt import plugins
 from distopt.errors import DistoptError
 from distopt.launchers import reuse
 from distopt.launchers.interface import is_virtual
+from distopt.launchers.saved_state import EngineKind
 from distopt.records import ANSWERED, FINISHED
 from distopt.runner import placement
 from distopt.runner.attempts import Job, Made, attempt, explain_failure
 from distopt.runner.contents import describe_difference
-from distopt.runner.engines import preview_engine, preview_small_run
+from distopt.runner.core_plan import CorePlan, SimilarRuns, plan_cores
+from distopt.runner.engines import preview_engine
 from distopt.runner.estimate import duration, plan
 from distopt.runner.executor.interface import Executor
 from distopt.runner.finished import History, Past, expect
@@ -28,7 +31,7 @@ from distopt.runner.grouping import MANY, alike, even, in_turn, together, twins_
 from distopt.runner.progress import ProgressLine
 from distopt.runner.resources import Resources
 from distopt.runner.resume import explain_new_run
-from distopt.runs import commands, provenance
+from distopt.runs import commands
 from distopt.runs.stops import Stop
 from distopt.system.files.rescue import open_output
 from distopt.training.plan.loading import reusing
@@ -40,7 +43,7 @@ __all__ = ["FEW", "NOT_STARTED", "End", "Sweep", "duration", "sweep"]
 
 NOT_STARTED = "not started"
 POLL_S = 0.5
-FEW = 12  # runs; for more of them it pays to start processes
+FEW = 12  # runs of a sweep up to which each gets its own figures
 
 Group = list[int]  # runs that train together, by their indices in the sweep
 Attempts = Iterator[tuple[Group, Made]]
@@ -82,6 +85,7 @@ class Sweep:
         plugin: Callable[[Sequence[Job]], list[Made]] | None = None,
         executor: Executor | None = None,
         compares: bool = False,
+        plans_cores: bool = False,
     ) -> None:
         """Prepare a sweep.
 
@@ -89,12 +93,12 @@ class Sweep:
             console: where plan, progress and failures are printed; None: nowhere.
             ended: called with every end as soon as it is known, and with the results of a run that was just made.
             processes: number of processes that make runs in virtual time side by side; 1: this process makes all runs.
-                It always makes those on the wall clock. None: one for each GPU; without any, one for each core if
-                there are more than `FEW` small runs to make, else 1; short runs get at most one for every `FEW`.
+                It always makes those on the wall clock. None: one for each GPU, or else as `plan_cores` chooses.
             together: most runs that train together; None: as many as can.
             plugin: makes runs elsewhere, one job each, in place of this machine's processes.
-            executor: makes the runs in virtual time; `processes` is then the number among which they are divided.
+            executor: makes the runs in virtual time; `processes` is then the number that it has.
             compares: the caller will report the health of the best settings, so no single run warns of its own.
+            plans_cores: `plan_cores` chooses the threads, also of a given number of processes.
         """
         self._console = console or Console(quiet=True)
         self._on_end = ended
@@ -103,6 +107,8 @@ class Sweep:
         self._compares = compares
         self._asked_processes = processes
         self._processes = processes or 1
+        self._plans_cores = (plans_cores or processes is None) and not (executor or plugin)
+        self._core_plan: CorePlan | None = None
         self._max_group_size = together
         self._seconds: list[float] = []  # wall seconds of the runs made so far
         self._interrupted = False
@@ -156,8 +162,8 @@ class Sweep:
         self._progress.advance(len(duplicates), reused=True)
         pending = {i: self._resume_job(job, history) for i, job in unfinished.items() if i not in duplicates}
 
-        if self._asked_processes is None and not self._plugin:
-            self._processes = _count_processes(list(pending.values()))
+        if self._plans_cores and pending:
+            self._plan_cores(jobs)
         workloads = [job.workload for job in pending.values()]
         self._say(plan(len(jobs), workloads, history, self._count_parallel_runs(pending)))
         ends |= self._run_pending(pending, history)
@@ -166,6 +172,19 @@ class Sweep:
             if original in ends:
                 ends[i] = self._report_end(ends[original]._replace(label=jobs[i].label, before=True))
         return ends
+
+    def _plan_cores(self, jobs: Mapping[int, Job]) -> None:
+        """Choose processes and threads. Finished runs count too, so that a resumed sweep has the same threads."""
+        simulated = {i: job for i, job in jobs.items() if is_virtual(job.plain)}
+        counts = Counter(job.workload for job in simulated.values())
+        configs = {job.workload: job.plain for job in simulated.values()}
+        work = [SimilarRuns(configs[workload], count) for workload, count in counts.items()]
+        tasks = _separate_chained(self._list_groups(simulated), simulated)
+        self._core_plan = plan_cores(Resources(self._asked_processes), work, len(tasks))
+        self._processes = self._core_plan.processes if self._core_plan else self._asked_processes or 1
+        if self._core_plan and self._core_plan.has_children:  # which print nothing
+            for line in self._core_plan.inferences:
+                self._say_once(line)
 
     def _reuse_finished(self, jobs: Mapping[int, Job], history: History) -> dict[int, End]:
         """Report and return the ends of the jobs that another command has finished."""
@@ -208,9 +227,7 @@ class Sweep:
     def _wait_for_claims(self, pending: Mapping[int, Job]) -> History:
         """Wait until some of the runs that other processes are making can be had; return what there is then."""
         labels = ", ".join(job.label for job in pending.values())
-        if labels not in self._said:
-            self._say(f"waiting for runs of another process: {labels}")
-            self._said.add(labels)
+        self._say_once(f"waiting for runs of another process: {labels}")
         reuse.release()  # the other process may need the cluster's resources
         groups = together(pending)
         with self._executor.waiting() if self._executor else nullcontext():
@@ -264,10 +281,10 @@ class Sweep:
 
     def _attempt_groups(self, jobs: Mapping[int, Job], announce: Callable[[Group], None]) -> Attempts:
         """Train group after group: first those that child processes make, then the rest in this process."""
-        groups: list[Group] = []
-        for similar_groups in alike(together(jobs), jobs):
-            groups += self._split_groups(similar_groups, jobs)
-        has_children = self._executor or self._processes > 1
+        groups = self._list_groups(jobs)
+        if self._processes > 1:
+            groups = _separate_chained(groups, jobs)
+        has_children = self._executor or self._processes > 1 or (self._core_plan and self._core_plan.has_children)
         delegated = [group for group in groups if has_children and is_virtual(jobs[group[0]].plain)]
         if delegated:
             yield from self._delegate_groups(delegated, jobs)
@@ -278,8 +295,10 @@ class Sweep:
     def _delegate_groups(self, groups: Sequence[Group], jobs: Mapping[int, Job]) -> Attempts:
         resources = Resources(min(self._processes, len(groups)))
         configs = [jobs[group[0]].plain for group in groups]
-        context = nullcontext(self._executor) if self._executor else Executor(resources, self._console, configs)
-        with context as executor:
+        with ExitStack() as stack:
+            executor = self._executor or stack.enter_context(
+                Executor(resources, self._console, configs, self._core_plan)
+            )
             for index, made in executor.make([[jobs[i] for i in group] for group in groups]):
                 yield groups[index], made
 
@@ -296,14 +315,19 @@ class Sweep:
             return min(self._processes, len(jobs))
         return 1
 
+    def _list_groups(self, jobs: Mapping[int, Job]) -> list[Group]:
+        """Return the runs that train together. That changes their rounding, so it does not depend on the processes."""
+        groups: list[Group] = []
+        for similar_groups in alike(together(jobs), jobs):
+            groups += self._split_groups(similar_groups, jobs)
+        return groups
+
     def _split_groups(self, groups: list[Group], jobs: Mapping[int, Job]) -> list[Group]:
-        """Split groups that share programs into as many runs at a time as can train together, and keep processes busy.
+        """Split groups that share programs into as many runs at a time as can train together.
 
         Every number of runs needs programs of its own, so small groups are split into equal portions.
         """
-        max_size = ceil(len(jobs) / self._processes)
-        if self._max_group_size:
-            max_size = min(max_size, self._max_group_size)
+        max_size = self._max_group_size or len(jobs)
         if max(map(len, groups)) > 1:
             engine_plan = preview_engine(jobs[groups[0][0]].plain)
             max_size = min(max_size, engine_plan.group_size if engine_plan else 1)
@@ -340,6 +364,11 @@ class Sweep:
                 self._said.add(key)
                 self._say(f"warning: {f'{label}, and perhaps others: ' * (warning in of_result)}{warning}", "yellow")
 
+    def _say_once(self, text: str) -> None:
+        if text not in self._said:
+            self._say(text)
+            self._said.add(text)
+
     def _say(self, text: str, style: str | None = None) -> None:
         self._console.print(text, style=style, markup=False, soft_wrap=True, highlight=False)
 
@@ -360,19 +389,20 @@ def sweep(
             processes = executor.slots
         for _, config in configs[:1]:
             open_output(config.output)
-        return Sweep(console, ended, compares=compares, processes=processes, executor=executor).run(configs)
+        planned = Sweep(console, ended, compares=compares, processes=processes, executor=executor, plans_cores=True)
+        return planned.run(configs)
 
 
-def _count_processes(pending: Sequence[Job]) -> int:
-    """Return how many processes repay their start, in which each imports JAX and compiles the model for itself."""
-    if len(pending) <= FEW:
-        return 1
-    first_plan = preview_small_run(pending[0].plain)
-    if first_plan is None:
-        return 1
-    if first_plan.is_short and (last_plan := preview_small_run(pending[-1].plain)) and last_plan.is_short:
-        return min(provenance.cores(), len(pending) // FEW)
-    return provenance.cores()
+def _separate_chained(groups: Sequence[Group], jobs: Mapping[int, Job]) -> list[Group]:
+    """Give each run of the chained engine a group of its own. It takes them one after the other anyway."""
+    separated = []
+    for group in groups:
+        engine_plan = preview_engine(jobs[group[0]].plain) if len(group) > 1 else None
+        if engine_plan and engine_plan.kind is EngineKind.CHAINED:
+            separated += [[i] for i in group]
+        else:
+            separated.append(group)
+    return separated
 
 
 def _refresh_fingerprint(job: Job) -> Job:

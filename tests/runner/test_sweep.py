@@ -15,7 +15,6 @@ from distopt.config import compose
 from distopt.runner import progress
 from distopt.runner import run as runner
 from distopt.runner.attempts import Job, Made
-from distopt.runner.engines import preview_small_run
 from distopt.runner.finished import claim
 from distopt.runner.sweep import End, Sweep, duration
 from distopt.runs.results import load
@@ -119,13 +118,6 @@ def test_few_runs_that_share_programs_train_in_equal_numbers(tmp_path: Path, mon
     words = [f"optimizer.window={window} seed={seed}" for window, seeds in ((2, 4), (3, 2)) for seed in range(seeds)]
     Sweep().run([(each, compose([*SMALL, f"output={tmp_path}", *each.split()])) for each in words])
     assert sizes == [2, 2, 2]
-
-
-@pytest.mark.parametrize(
-    ("words", "small"), [("launcher=sim", True), ("launcher=sim model=mlp_thesis", False), ("", False)]
-)
-def test_only_small_runs_in_virtual_time_leave_cores_idle(words: str, small: bool) -> None:
-    assert (preview_small_run(compose(words)) is not None) == small
 
 
 def test_of_runs_that_train_together_one_may_be_refused(tmp_path: Path) -> None:

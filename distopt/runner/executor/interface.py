@@ -15,11 +15,13 @@ from distopt import plugins
 from distopt.config.identity import contents
 from distopt.launchers.interface import is_virtual
 from distopt.runner.attempts import Job, Made
+from distopt.runner.core_plan import FEW, CorePlan
 from distopt.runner.executor.local import Machine
 from distopt.runner.executor.scheduler import Backend, Scheduler
 from distopt.runner.finished import History
 from distopt.runner.placement import count_devices, count_processes, describe_use, list_gpus
 from distopt.runner.resources import Resources
+from distopt.system import gpus
 from distopt.training.plan.loading import reusing
 
 T = TypeVar("T")
@@ -36,10 +38,20 @@ class Interrupted(Exception):
 class Executor(ExitStack):
     """A context manager that connects to the cluster, if there is one. Processes start when there is work for them."""
 
-    def __init__(self, resources: Resources, console: Console, configs: Sequence[Mapping[str, Any]] = ()) -> None:
-        """Prepare for runs like those of `configs`; `console` tells of the cluster and of lost processes."""
+    def __init__(
+        self,
+        resources: Resources,
+        console: Console,
+        configs: Sequence[Mapping[str, Any]] = (),
+        core_plan: CorePlan | None = None,
+    ) -> None:
+        """Prepare for runs like those of `configs`; `console` tells of the cluster and of lost processes.
+
+        Without a `core_plan`, the processes of `resources` divide this machine.
+        """
         super().__init__()
         self._resources, self._console, self._configs = resources, console, configs
+        self._core_plan = core_plan
         self._turn = threading.Lock()  # of the one thread that may use the driver's state, such as Hydra's
         self.remote = resources.address is not None
         self.concurrent = False  # whether several calls of `map` are under way
@@ -55,6 +67,8 @@ class Executor(ExitStack):
 
                 cluster = connected(self._resources, self._configs, self._console, self._turn)
                 self._backend = stack.enter_context(cluster)
+            elif self._core_plan:
+                self._backend = Machine(self._core_plan.processes, variables=self._core_plan.variables)
             elif all(map(is_virtual, self._configs)):
                 processes = count_processes(self._resources.processes, self._configs)
                 self._backend = Machine(processes, count_devices(self._configs), list_gpus(self._configs)[0])
@@ -71,6 +85,17 @@ class Executor(ExitStack):
     def slots(self) -> int:
         """How many tasks can run at the same time."""
         return self._backend.slots()
+
+    def accepts(self, runs: int) -> bool:
+        """Return whether it should make some runs of a search, instead of this process.
+
+        A search that has this machine to itself makes a few short ones here, unless they need the GPUs or the single
+        thread of the executor's processes.
+        """
+        plan = self._core_plan or CorePlan()
+        if self.remote or self.concurrent or gpus.are_left_to_others() or plan.is_single_threaded:
+            return True
+        return self.slots > 1 and runs > (1 if plan.has_long_runs else FEW)
 
     def make(self, tasks: Sequence[Sequence[Job]]) -> Iterator[tuple[int, Made]]:
         """Make groups of runs, and yield each one's index and results as soon as it has ended.

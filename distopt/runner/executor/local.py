@@ -30,8 +30,16 @@ class Machine:
 
     retries = 0
 
-    def __init__(self, processes: int, devices: int = 1, framework: gpus.Framework | None = gpus.JAX) -> None:
+    def __init__(
+        self,
+        processes: int,
+        devices: int = 1,
+        framework: gpus.Framework | None = gpus.JAX,
+        variables: Mapping[str, str] | None = None,
+    ) -> None:
+        """Prepare processes with some `variables`; without them the processes divide the cores and GPUs."""
         self._processes, self._devices, self._framework = processes, devices, framework
+        self._variables = variables
 
     def slots(self) -> int:
         """Return the number of processes."""
@@ -40,6 +48,8 @@ class Machine:
     def start(self, index: int, wanted: Callable[[], bool]) -> "Child":
         """Return a process, which starts with its first task."""
         del wanted
+        if self._variables is not None:
+            return Child(self._variables)
         visible = gpus.list_visible(self._framework) if self._framework else []
         return Child(
             gpus.build_trial_environment(index, self._processes, cores(), visible, self._devices, self._framework)

@@ -8,6 +8,7 @@ from rich.console import Console
 
 from distopt import plugins
 from distopt.launchers.interface import is_virtual
+from distopt.runner.core_plan import CorePlan
 from distopt.runner.executor.interface import Executor
 from distopt.runner.placement import count_devices
 from distopt.runner.preparation import ensure_validated
@@ -22,12 +23,14 @@ class SharedExecutor(ExitStack):
         self._console = console
         self._open: dict[Hashable, Executor] = {}  # at most one
 
-    def provide(self, resources: Resources, configs: Sequence[Mapping[str, Any]]) -> Executor:
+    def provide(
+        self, resources: Resources, configs: Sequence[Mapping[str, Any]], core_plan: CorePlan | None = None
+    ) -> Executor:
         """Return an executor for runs like those of `configs`; raises DistoptError if the cluster cannot make them."""
-        needs = resources, _describe_needs(configs)
+        needs = resources, core_plan, _describe_needs(configs)
         if needs not in self._open:
             self.close()
-            self._open[needs] = self.enter_context(Executor(resources, self._console, configs))
+            self._open[needs] = self.enter_context(Executor(resources, self._console, configs, core_plan))
             self.callback(self._open.clear)
         return self._open[needs]
 

@@ -15,7 +15,7 @@ from distopt.analysis.tuning.tuned import Trial
 from distopt.errors import DistoptError
 from distopt.runner.executor.interface import Interrupted, current
 from distopt.runner.progress import current_progress
-from distopt.runner.sweep import FEW, End, Sweep
+from distopt.runner.sweep import End, Sweep
 from distopt.runs import results
 from distopt.runs.results import Run
 from distopt.schema.costs import COSTS, TIME
@@ -25,7 +25,6 @@ from distopt.search.tuning.economy import Economy
 from distopt.search.tuning.journal import turn
 from distopt.search.tuning.settings import Settings
 from distopt.search.tuning.trials import Trials, compute_value, open_studies
-from distopt.system import gpus
 
 
 class Task(NamedTuple):
@@ -57,7 +56,7 @@ class Scorer:
         contender, budget = self._task.contender, self._task.goal.budget
         common = {"held_out": part if goal.split == "validation" and not goal.whole else None}
         every = [
-            budget.merge(self._task.economy.engine, setting, common, {"seed": seed})
+            budget.merge(self._task.economy.of_all, setting, common, {"seed": seed})
             for setting in asked
             for seed in seeds
         ]
@@ -97,17 +96,11 @@ class Scorer:
         return end
 
     def _sweep(self, runs: int) -> Sweep:
-        """Return what makes some runs. A search that has this machine to itself makes a few here, with all cores.
-
-        Not so beside GPUs, which belong to the executor's processes.
-        """
-        if (executor := current.get()) is None:
+        """Return what makes some runs: the executor's processes, or this one."""
+        executor = current.get()
+        if executor is None or not executor.accepts(runs):
             return self._here
-        beside_gpus = gpus.are_left_to_others()
-        processes = executor.slots if (runs > FEW or beside_gpus) and not executor.concurrent else 1
-        if executor.remote or executor.concurrent or processes > 1 or beside_gpus:
-            return Sweep(None, self._keep, processes=processes, executor=executor)
-        return self._here
+        return Sweep(None, self._keep, processes=executor.slots, executor=executor)
 
     def _keep(self, end: End, run: Run | None) -> None:
         if run and end.folder:

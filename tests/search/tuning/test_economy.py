@@ -6,6 +6,7 @@ import jax
 import pytest
 from rich.console import Console
 
+from distopt.analysis.goal import Goal
 from distopt.config import compose
 from distopt.runner.executor.shared import SharedExecutor
 from distopt.runner.resources import Resources
@@ -13,9 +14,9 @@ from distopt.runs.results import load_all
 from distopt.schema.overrides import Overrides
 from distopt.search.tune import tune
 from distopt.search.tuning.contenders import build_contenders
-from distopt.search.tuning.economy import Economy, plan_economy
-from distopt.training.plan import program_cache
-from tests.search.tuning.made_up import FINAL, TIME
+from distopt.search.tuning.economy import plan_economy
+from distopt.training.plan import loading, program_cache
+from tests.search.tuning.made_up import FINAL, TIME, score
 
 SMALL = "launcher=sim optimizer=agn model=logistic workers=2 steps=10"
 
@@ -34,14 +35,32 @@ SMALL = "launcher=sim optimizer=agn model=logistic workers=2 steps=10"
 def test_savings(overrides, goal, shares_programs, evaluates_few):
     (contender,) = build_contenders(Overrides.parse(f"{SMALL} {overrides}"))
     economy = plan_economy(contender, goal)
-    assert (bool(economy.engine), bool(economy.of_trials)) == (shares_programs, evaluates_few)
+    assert ("launcher.share_programs" in economy.of_all) == shares_programs
+    assert ("evaluate.samples" in economy.of_all) == evaluates_few
 
 
-def test_final_runs_evaluate_all_samples_and_trials_are_logged(tmp_path):
+@pytest.mark.parametrize(
+    ("overrides", "goal", "points"),
+    [
+        ("", FINAL, "4"),
+        ("evaluate.min_points=6", FINAL, "6"),
+        ("evaluate.points=40", FINAL, None),
+        ("stop.accuracy=0.9", FINAL, None),
+        ("", FINAL._replace(within=1.0), None),
+        ("", TIME._replace(within=None), None),
+    ],
+)
+def test_trials_skip_the_evaluations_that_no_score_uses(overrides, goal, points):
+    (contender,) = build_contenders(Overrides.parse(f"{SMALL} {overrides}"))
+    assert plan_economy(contender, goal).of_trials.get("evaluate.points") == points
+
+
+def test_final_runs_evaluate_all_points_of_few_samples_and_trials_are_logged(tmp_path):
     words = [*SMALL.split(), "trials=1", "seeds=1", "final_seeds=1", f"output={tmp_path}"]
     tune(words)
     configs = {run.config["held_out"]: run.config for run in load_all([tmp_path])[0]}
-    assert {part: each["evaluate"]["samples"] for part, each in configs.items()} == {"validation": 500, "test": 10000}
+    assert {part: each["evaluate"]["samples"] for part, each in configs.items()} == {"validation": 500, "test": 500}
+    assert {part: each["evaluate"]["points"] for part, each in configs.items()} == {"validation": 4, "test": 40}
     assert all(config["launcher"]["share_programs"] for config in configs.values())
     assert "agn, trial 1, defaults: optimizer.window=10 " in (log := (tmp_path / "trials.log").read_text())
     tune(words)
@@ -76,7 +95,61 @@ def test_workloads_share_an_executor_unless_they_need_other_processes():
         assert executors.provide(Resources(3), simulated).slots == 3
 
 
-def test_trials_and_final_runs_that_share_programs_evaluate_the_same_models():
-    average, engine = Overrides({"evaluate.average": "polynomial"}), Overrides({"launcher.share_programs": True})
-    assert Economy(engine).add_average(average) == Economy(engine.merge(average))
-    assert Economy().add_average(average) == Economy(of_finals=average)
+RIVALS = "launcher=sim optimizer=agn,downpour optimizer.window=1 model=logistic workers=2 steps=150 target=0.7"
+
+
+def test_all_runs_that_share_programs_keep_the_average_and_share_the_data(tmp_path, monkeypatch):
+    reads, read = [], loading.load_dataset
+    monkeypatch.setattr(loading, "load_dataset", lambda *given: reads.append(given) or read(*given))
+    tune([*RIVALS.split(), "trials=1", "seeds=1", "final_seeds=1", f"output={tmp_path}"])
+    runs, _ = load_all([tmp_path])
+    assert {run.config["evaluate"]["average"] for run in runs} == {"polynomial"}
+    (pilot,) = (run for run in runs if run.config["evaluate"]["start"] is None)
+    assert len(pilot.evals) == 2 * 5
+    assert len(reads) == 1
+
+
+def test_long_runs_keep_an_average_only_in_the_end():
+    (contender,) = build_contenders(Overrides.parse(SMALL))
+    economy = plan_economy(contender, TIME, has_rivals=True)
+    assert "evaluate.average" not in economy.of_all
+    assert dict(economy.of_finals) == {"evaluate.average": "polynomial"}
+
+
+@pytest.mark.parametrize(("goal", "share"), [(FINAL, "0.4"), (TIME._replace(equal=False), None)])
+def test_averaged_weights_raise_the_share_only_where_it_decides_the_points(monkeypatch, goal, share):
+    monkeypatch.setattr("distopt.training.evaluation.evaluation_budget.AMPLE", 0)
+    (contender,) = build_contenders(Overrides.parse(SMALL))
+    assert plan_economy(contender, goal, has_rivals=True).of_finals.get("evaluate.share") == share
+
+
+def test_a_relative_target_comes_from_whole_curves(tmp_path):
+    tune([*SMALL.split(), "target=95%", "trials=1", "seeds=1", "final_seeds=1", f"output={tmp_path}"])
+    untimed = [run.config["evaluate"] for run in load_all([tmp_path])[0] if run.config["evaluate"]["start"] is None]
+    assert sorted(each["points"] for each in untimed) == [4, 40]  # the pilot, and the reference's trial
+
+
+def test_more_seeds_are_evaluated_from_a_third_of_the_fastest_time():
+    earlier = [score(60.0), score(30.0), score(float("inf"))]
+    assert 10 / 1.07 < float(TIME.skip_evaluations(earlier)["evaluate.start"]) <= 10
+    assert not TIME.skip_evaluations(earlier[2:])
+    for goal in (FINAL, TIME._replace(lasting=True), TIME._replace(axis="bytes")):
+        assert not goal.skip_evaluations(earlier)
+
+
+def test_skipped_evaluations_change_no_score(tmp_path, monkeypatch):
+    def tune_and_count(output):
+        result = tune([*RIVALS.split(), "trials=2", "seeds=1", f"output={output}"])
+        searches = result.records[0].searches
+        times = [(each.chosen, [run.value for run in each.reported]) for each in searches]
+        runs, _ = load_all([output])
+        stopped = [run for run in runs if run.config["stop"]["hold"]]
+        halves = ([run for run in stopped if run.config["held_out"] == part] for part in ("validation", "test"))
+        return times, [sum(len(run.evals) for run in half) for half in halves]
+
+    monkeypatch.setattr("distopt.search.tuning.final_stage._plan_next_look", lambda *_: {"agn": 7})
+    times, fewer = tune_and_count(tmp_path / "fewer")
+    monkeypatch.setattr(Goal, "skip_evaluations", lambda *_: Overrides({}))
+    same_times, more = tune_and_count(tmp_path / "more")
+    assert times == same_times
+    assert all(few < many for few, many in zip(fewer, more, strict=True))

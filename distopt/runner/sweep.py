@@ -342,6 +342,7 @@ class Sweep:
         if end.folder:
             commands.record(end.folder, reused=end.before)
         if run and not self._console.quiet:
+            self._print_data(run)
             self._print_warnings(end.label, run)
         if end.status not in (ANSWERED if self._compares else FINISHED) and not end.before:
             if not (self._console.is_terminal and end.reason in self._said):
@@ -350,6 +351,13 @@ class Sweep:
         if self._on_end:
             self._on_end(end, run)
         return end
+
+    def _print_data(self, run: "Run") -> None:
+        """Print how a run in another process has read the user's data, and what it has left out."""
+        for line in run.info.get("data", ()):
+            if line not in self._said:
+                self._said.add(line)
+                self._say(line)
 
     def _print_warnings(self, label: str, run: "Run") -> None:
         """Print the new warnings of a run: those about its result, and all of a run in another process."""

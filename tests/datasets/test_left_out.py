@@ -52,6 +52,7 @@ def append(*rows):
 SUMMARIES = {
     "row 201 (Total)": append({**NUMERIC.sum(), "shop": "Total"}),
     "row 201 (totals)": append(dict(NUMERIC.sum())),
+    "row 201 (totals) in one column": append({"label": SHOPS.label.sum()}),
     "row 201 (Average)": append({**NUMERIC.mean().round(1), "shop": "Average"}),
     "row 201 (Grand total)": append({**(0.6 * NUMERIC.sum()).round(), "shop": "Grand total"}),
     "row 201 (Sum), row 202 (Mean)": append({**NUMERIC.sum(), "shop": "Sum"}, {**NUMERIC.mean(), "shop": "Mean"}),
@@ -66,7 +67,7 @@ def test_summaries_are_no_samples(listed):
     for _ in range(2):  # a converted table is then in the cache
         data = read(SUMMARIES[listed], kind="numbers")
         np.testing.assert_equal(list_arrays(data), expected)
-        assert (data.told[1], data.warnings) == (f"t.csv: left out as a summary of the other rows: {listed}", ())
+        assert (data.told[1], data.warnings) == (f"t.csv: left out as a summary of the other rows: {listed.partition(' in ')[0]}", ())
 
 
 def test_a_median_is_no_sample():
@@ -86,9 +87,10 @@ def test_totals_may_come_first_and_in_a_validation_file():
         (append({"shop": "Total", "units": 8, "staff": 31.5, "label": 90}), {}),
         (append({"shop": "Average", "units": 1, "staff": 15, "label": 30}), {}),
         (pd.DataFrame({"batch": 2 ** np.arange(20), "label": RNG.normal(size=20)}), {}),
+        (NUMERIC[:17].assign(units=[32, *[2] * 16]), {}),
         (append(dict(NUMERIC.sum())), {"clean": False}),
     ],
-    ids=["a company", "a grade", "powers of two", "not cleaned"],
+    ids=["a company", "a grade", "powers of two", "half of all by accident", "not cleaned"],
 )
 def test_other_last_rows_are_samples(table, settings):
     data = read(table, kind="numbers", **settings)

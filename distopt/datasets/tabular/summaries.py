@@ -16,6 +16,7 @@ FOOTER = 5  # last rows, among which a summary is sought
 SUMMARY = re.compile(r"(grand |sub-?)?(totals?|totaal|totale|sum|summe|gesamt|mean|average|avg|median|合计|合計):?")
 SUM_ERROR, MEAN_ERROR = 1e-4, 0.02  # from rounding, as shares of the sum and of the column's range
 PARTIAL = 0.45  # share of the sum that a total has at least, if subtotals are among the other rows
+PRECISE = 1000  # below it, one whole number may equal the sum of all others by accident
 DOMINANT = 3  # times the largest other value that a total without a name exceeds; one of 1, 2, 4, 8 does not
 
 
@@ -94,7 +95,9 @@ def _find_summaries(frame: Frame, values: np.ndarray, earlier: _Statistics | Non
         if is_sum.any():
             rest = _measure(np.delete(values, row, axis=0), earlier)
             is_sum &= (rest.nonzero > COUNTING) & (np.abs(values[row]) > DOMINANT * rest.largest)
-        if is_sum.sum() > np.isfinite(values[row]).sum() / 10:
+        is_precise = (np.abs(values[row]) >= PRECISE) | (values[row] % 1 > 0)
+        is_accident = is_sum.sum() == 1 and not (is_sum & is_precise).any()
+        if is_sum.sum() > np.isfinite(values[row]).sum() / 10 and not is_accident:
             found[row] = "totals"
     return found
 

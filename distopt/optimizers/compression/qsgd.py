@@ -32,6 +32,18 @@ class Levels(NamedTuple):
     norm: jax.Array  # ‖z‖₂, shape (buckets,)
 
 
+def _draw_thresholds(key: jax.Array, buckets: int, bucket: int) -> jax.Array:
+    """Return a row of uniform numbers in [0, 1] for each bucket.
+
+    Random bits take most of an encoding's time. So a number has only its first eight to itself, and shares the others
+    with its bucket. Each is still uniform, which is all that the expectation and the bound on the error need.
+    """
+    own_key, shared_key = jax.random.split(key)
+    count = buckets * bucket
+    own = jax.random.bits(own_key, (-(-count // 4),), jnp.uint32).view(jnp.uint8)[:count].reshape(buckets, bucket)
+    return (own + jax.random.uniform(shared_key, (buckets, 1))) / 256
+
+
 def qsgd(*, levels: int, bucket: int) -> Compressor:
     """Build QSGD.
 
@@ -50,7 +62,7 @@ def qsgd(*, levels: int, bucket: int) -> Compressor:
         buckets = jnp.pad(flat, (0, -flat.size % bucket)).reshape(-1, bucket)
         norm = jnp.linalg.norm(buckets, axis=1)
         exact = levels * jnp.abs(buckets) / jnp.where(norm > 0, norm, 1)[:, None]
-        up = jax.random.uniform(key, exact.shape, exact.dtype) < exact - jnp.floor(exact)
+        up = _draw_thresholds(key, *exact.shape) < exact - jnp.floor(exact)
         level = jnp.minimum(jnp.floor(exact) + up, levels)  # rounding may give s + 1
         signed = (jnp.sign(buckets) * level + levels).ravel()[: flat.size]
         return Levels(bits.pack(signed, width), norm), memory

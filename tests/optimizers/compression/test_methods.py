@@ -125,6 +125,16 @@ def test_qsgd_is_unbiased_and_errs_as_little_as_its_bound_says() -> None:
     assert 0 < error < min(bucket / levels**2, bucket**0.5 / levels) * np.sum(exact**2)
 
 
+@pytest.mark.parametrize("fraction", [0.001, 0.5, 0.999])
+def test_qsgd_rounds_up_with_the_exact_probability_and_each_number_by_itself(fraction: float) -> None:
+    buckets = 100_000  # each of norm 1, with one level: a number is its own probability
+    method = build({"name": "qsgd", "levels": 1, "bucket": 2})
+    z = jnp.tile(jnp.array([fraction, (1 - fraction**2) ** 0.5]), buckets)
+    first, second = np.reshape(roundtrip(method, z), (buckets, 2)).round().T
+    assert first.mean() == pytest.approx(fraction, abs=4 * (fraction * (1 - fraction) / buckets) ** 0.5)
+    assert abs(np.cov(first, second)[0, 1]) < 0.003
+
+
 def test_qsgd_draws_by_its_key_alone() -> None:
     z = random(TREE)
     first, again, other = (flat(roundtrip(METHODS["qsgd"], z, seed)) for seed in (1, 1, 2))
@@ -213,6 +223,7 @@ def test_packed_numbers_are_unpacked(width: int) -> None:
     packed = bits.pack(jnp.asarray(numbers), width)
     assert (packed.dtype, packed.size) == (jnp.uint8, -(-37 * width // 8))
     np.testing.assert_array_equal(bits.unpack(packed, width, 37), numbers)
+    np.testing.assert_array_equal(packed, np.packbits(numbers[:, None] >> np.arange(width) & 1))  # as in checkpoints
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,14 @@ from pathlib import Path
 
 BOOTH = "model=booth dataset=none local.learning_rate=0.01 epochs=null"
 KEPT = "evaluate.every=10 checkpoint.every=10"
+UNEQUAL = f"launcher=sim cluster=heterogeneous model.hidden=[2] epochs=null stop.updates=28 {KEPT}"
+TABLE = f"{UNEQUAL} local=sgd local.learning_rate=0.2 optimizer.window=1"
 RUNS = {
+    "ace-single": f"{TABLE} workers=4 optimizer=ace optimizer.forget_after=4 launcher.width=1",
+    "ca2fl-vectorized": f"{TABLE} workers=4 optimizer=ca2fl optimizer.buffer=3 launcher.width=4",
+    "ringleader-vectorized": f"{TABLE} workers=3 optimizer=ringleader seed=4 launcher.width=4",
+    "sandblaster-single": f"{UNEQUAL} optimizer=sandblaster optimizer.window=2 optimizer.portions=3 "
+    "optimizer.memory=2 workers=2 launcher.width=1",
     "single": f"launcher=sim {BOOTH} workers=2 optimizer=fedopt local=rmsprop launcher.width=1 stop.updates=18 {KEPT}",
     "vectorized": f"launcher=sim model=logistic local=sgd workers=4 epochs=4 {KEPT}",
     "port": f"launcher=sim {BOOTH} workers=8 cluster=ethernet_1g cluster.network.up.bytes_per_s=300 "

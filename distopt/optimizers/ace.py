@@ -40,9 +40,8 @@ def ace(*, learning_rate: float, forget_after: int | None) -> DistributedOptimiz
     require_whole("forget_after", forget_after, optional=True)
 
     def update(commits: Commits, state: Table, center: Params) -> Update:
-        table = state.put(commits)
-        mean = table.mean(forget_after)
-        return Update(jax.tree.map(lambda c, d: c + learning_rate * d, center, mean), table)
+        table, _ = state.put(commits, forget_after)
+        return Update(jax.tree.map(lambda c, d: c + learning_rate * d, center, table.mean), table)
 
     return DistributedOptimizer(
         DELTA,

@@ -27,6 +27,7 @@ from distopt.optimizers.parts import DELTA, zeros
 from distopt.optimizers.parts.table import LASTING, Table
 from distopt.rules import Commits, DistributedOptimizer, Params, ServerRule, Synchrony, Update
 from distopt.settings import require_number, require_whole
+from distopt.trees import either
 
 
 class Calibrated(NamedTuple):
@@ -52,10 +53,9 @@ def ca2fl(*, buffer: int, learning_rate: float) -> DistributedOptimizer:
         return Calibrated(Table.empty(center, workers), zeros(center), zeros(center), jnp.zeros((), jnp.int32))
 
     def update(commits: Commits, state: Calibrated, center: Params) -> Update:
-        table, held = state.table.put(commits), state.held + 1
-        total = jax.tree.map(
-            lambda b, m, h: b + jnp.sum(m - h, axis=0), state.total, commits.message, state.table.of(commits)
-        )
+        table, replaced = state.table.put(commits)
+        total = jax.tree.map(lambda b, m, h: b + jnp.sum(m - h, axis=0), state.total, commits.message, replaced)
+        held = state.held + 1
         moves = held >= buffer
 
         def moved(c: jax.Array, b: jax.Array, h: jax.Array) -> jax.Array:
@@ -63,7 +63,7 @@ def ca2fl(*, buffer: int, learning_rate: float) -> DistributedOptimizer:
 
         center = jax.tree.map(moved, center, total, state.mean)
         rest = jax.tree.map(lambda b: jnp.where(moves, jnp.zeros_like(b), b), total)
-        mean = jax.lax.cond(moves, table.mean, lambda: state.mean)
+        mean = either(moves, table.mean, state.mean)
         return Update(center, Calibrated(table, mean, rest, jnp.where(moves, 0, held)))
 
     return DistributedOptimizer(

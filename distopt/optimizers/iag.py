@@ -8,9 +8,9 @@ g is worker k's gradient at the center that it pulled, or with a window of λ > 
 Gʲ is the last one of worker j, zero before its first. Every step weighs all workers alike, however often they commit:
 where gradients are exact, the only point that does not move is the minimum of Σ fᵏ.
 
-The price: n copies of the parameters at the server, all read at every update, and a gradient of a slow worker that is
-applied at every update until the next one arrives, which bounds the learning rate. A worker that is lost, or whose
-own budget has ended, leaves its last gradient in the table. It pulls the center until `forget_after`.
+The price: n copies of the parameters at the server, and a gradient of a slow worker that is applied at every update
+until the next one arrives, which bounds the learning rate. A worker that is lost, or whose own budget has ended, leaves
+its last gradient in the table. It pulls the center until `forget_after`.
 
 Family: asynchronous on non-IID data.
 Use: Removing the bias towards fast workers' data, if the server can store a gradient for each worker.
@@ -44,8 +44,9 @@ def iag(*, local: optax.GradientTransformation, forget_after: int | None) -> Dis
         return local.init(center), Table.empty(center, workers)
 
     def update(commits: Commits, state: State, center: Params) -> Update:
-        optimizer, table = state[0], state[1].put(commits)
-        step, optimizer = local.update(table.mean(forget_after), optimizer, center)
+        optimizer, table = state
+        table, _ = table.put(commits, forget_after)
+        step, optimizer = local.update(table.mean, optimizer, center)
         return Update(optax.apply_updates(center, step), (optimizer, table))
 
     return DistributedOptimizer(

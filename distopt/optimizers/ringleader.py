@@ -13,7 +13,7 @@ the only point that does not move is the minimum of Σ fᵏ. A gradient in the t
 has no such bound), and what fast workers compute meanwhile is not lost but lowers the noise.
 
 `update` counts every commit, also one that only gathers and moves nothing; so do the column `staleness` and
-`stop.updates`. The column `delay` is the moves between a worker's pull and its commit. The server keeps two tables of n
+`stop.updates`. The column `delay` is the moves between a worker's pull and its commit. The server keeps a table of n
 copies of the parameters. A worker that is lost, or whose own budget has ended, would be waited for in vain: nothing
 moves any more, until `forget_after`.
 
@@ -27,45 +27,41 @@ present one at every commit, under the same bound of the delay. The inner optimi
 is gathered when training ends is not applied.
 """
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import jax
 import jax.numpy as jnp
 import optax
 
 from distopt.declarations import is_elementwise
-from distopt.optimizers.parts import GRADIENT, weighted_sum
+from distopt.optimizers.parts import GRADIENT, zeros
 from distopt.optimizers.parts.table import UNLESS
 from distopt.rules import Commits, DistributedOptimizer, Params, ServerRule, State, Update
 from distopt.settings import require_whole
+from distopt.trees import InPlace, either
 
 
 class Gathered(NamedTuple):
-    """The gradients of a round."""
+    """The gradients of a round. Its running mean starts at zero, so no rounding error outlives the round."""
 
-    total: Params  # Σ of each worker's; every leaf has a leading axis n
+    mean: Params  # (1/n) Σ of the workers' means; a worker without gradients counts as zero
     number: jax.Array  # how many of each worker; int32, shape (n,)
 
     @classmethod
     def nothing(cls, center: Params, workers: int) -> "Gathered":
-        """Return the table of a round that begins."""
-        total = jax.tree.map(lambda c: jnp.zeros((workers, *c.shape), c.dtype), center)
-        return cls(total, jnp.zeros(workers, jnp.int32))
+        """Return those of a round that begins."""
+        return cls(zeros(center), jnp.zeros(workers, jnp.int32))
 
-    def add(self, worker: jax.Array, gradient: Params, here: jax.Array) -> "Gathered":
-        """Add a worker's gradient if it belongs `here`."""
-        total = jax.tree.map(lambda t, g: t.at[worker].add(jnp.where(here, g, 0)), self.total, gradient)
-        return Gathered(total, self.number.at[worker].add(here.astype(jnp.int32)))
-
-    def mean(self) -> Params:
-        """Return (1/n) Σ of the workers' means; a worker without gradients counts as zero."""
-        share = jnp.maximum(self.number, 1).astype(jnp.result_type(float)) * len(self.number)
-        return weighted_sum(1 / share, self.total)
+    def add(self, worker: jax.Array, change: Params) -> "Gathered":
+        """Count one more gradient of a worker, which changes that worker's mean by so much."""
+        mean = jax.tree.map(lambda m, c: m + c / len(self.number), self.mean, change)
+        return Gathered(mean, self.number.at[worker].add(1))
 
 
 class Round(NamedTuple):
     """State of the server, besides that of the inner optimizer."""
 
+    totals: InPlace  # Σ of each worker's gradients for the last round that has any; every leaf has a leading axis n
     now: Gathered  # what this round's moves take
     later: Gathered  # for the next round
     due: jax.Array  # workers whose move of this round is to come; none while it collects; bool, shape (n,)
@@ -86,9 +82,10 @@ def ringleader(*, local: optax.GradientTransformation, forget_after: int | None)
     require_whole("forget_after", forget_after, optional=True)
 
     def init(center: Params, workers: int) -> State:
-        now, later = (Gathered.nothing(center, workers) for _ in range(2))
-        zero, zeros = jnp.zeros((), jnp.int32), jnp.zeros(workers, jnp.int32)
-        return local.init(center), Round(now, later, jnp.zeros(workers, bool), zero, zero, zeros, zeros)
+        totals = InPlace(jax.tree.map(lambda c: jnp.zeros((workers, *c.shape), c.dtype), center))
+        nothing = Gathered.nothing(center, workers)
+        zero, never = jnp.zeros((), jnp.int32), jnp.zeros(workers, jnp.int32)
+        return local.init(center), Round(totals, nothing, nothing, jnp.zeros(workers, bool), zero, zero, never, never)
 
     def update(commits: Commits, state: State, center: Params) -> Update:
         optimizer, before = state
@@ -99,18 +96,20 @@ def ringleader(*, local: optax.GradientTransformation, forget_after: int | None)
 
         collecting = ~jnp.any(before.due)
         here = collecting | before.due[worker]
-        now, later = before.now.add(worker, gradient, here), before.later.add(worker, gradient, ~here)
+        earlier = jnp.where(here, before.now.number[worker], before.later.number[worker])
+        totals, change = _gather_gradient(before.totals.rows, worker, gradient, earlier)
+        now = either(here, before.now.add(worker, change), before.now)
+        later = either(here, before.later, before.later.add(worker, change))
         full = jnp.all((now.number > 0) | ~awaited)
         moves = jnp.where(collecting, full, here)
         due = jnp.where(collecting, full, before.due) & others & awaited
         over = (~collecting | full) & ~jnp.any(due)
 
-        step, after = local.update(now.mean(), optimizer, center)
-        center, optimizer = _choose(moves, (optax.apply_updates(center, step), after), (center, optimizer))
-        # A loop that runs once or not at all leaves the tables in place; a choice between them would copy both.
-        now, later = jax.lax.fori_loop(0, over.astype(jnp.int32), _begin_round, (now, later))
+        step, after = local.update(now.mean, optimizer, center)
+        center, optimizer = either(moves, (optax.apply_updates(center, step), after), (center, optimizer))
+        now, later = either(over, (later, Gathered.nothing(center, len(seen))), (now, later))
         made = before.moves + moves
-        state = Round(now, later, due, updates, made, seen, before.pulled.at[worker].set(made))
+        state = Round(InPlace(totals), now, later, due, updates, made, seen, before.pulled.at[worker].set(made))
         # Who came back after a failure has pulled since its last commit.
         delay = jnp.minimum(before.moves - before.pulled[commits.worker], commits.staleness).astype(jnp.float32)
         return Update(center, (optimizer, state), metrics={"delay": delay})
@@ -122,11 +121,16 @@ def ringleader(*, local: optax.GradientTransformation, forget_after: int | None)
     ).declare_per_client(True)
 
 
-def _begin_round(_: Any, tables: tuple[Gathered, Gathered]) -> tuple[Gathered, Gathered]:
-    """Return the tables with which the next round begins, given those of this round and the next."""
-    return tables[1], jax.tree.map(jnp.zeros_like, tables[1])
+def _gather_gradient(totals: Params, worker: jax.Array, gradient: Params, earlier: jax.Array) -> tuple[Params, Params]:
+    """Add a gradient to a worker's `earlier` ones of the same round; return the totals, and the change of its mean."""
 
+    def add(rows: jax.Array, g: jax.Array) -> jax.Array:
+        return rows.at[worker].set(jnp.where(earlier > 0, rows[worker] + g, g), mode="drop")
 
-def _choose(which: jax.Array, one: Any, other: Any) -> Any:
-    """Return `one` where `which` is true, else `other`; pytrees of the same structure."""
-    return jax.tree.map(lambda a, b: jnp.where(which, a, b), one, other)
+    def find_change(rows: jax.Array, g: jax.Array) -> jax.Array:
+        new_mean = rows[worker] / (earlier + 1)
+        return jnp.where(earlier > 0, (g - new_mean) / jnp.maximum(earlier, 1), g)
+
+    totals = jax.tree.map(add, totals, gradient)
+    # From the new totals alone: XLA copies a whole array that is read beside a write to it.
+    return totals, jax.tree.map(find_change, totals, gradient)

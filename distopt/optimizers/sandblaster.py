@@ -31,16 +31,17 @@ other noise change f from pass to pass, which breaks both H and the line search:
 """
 
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 import jax
 import jax.numpy as jnp
 import optax
+from jax.flatten_util import ravel_pytree
 
-from distopt.optimizers.parts import zeros
 from distopt.optimizers.parts.line_search import Search
 from distopt.optimizers.parts.portions import Board, Task
 from distopt.rules import (
+    NOBODY,
     Commits,
     DistributedOptimizer,
     Params,
@@ -54,8 +55,9 @@ from distopt.rules import (
     WorkerRule,
 )
 from distopt.settings import require_number, require_whole
-from distopt.trees import norms
+from distopt.trees import InPlace, either, norms
 
+T = TypeVar("T")
 LEAST_CURVATURE = 1e-10  # of s·y / ‖y‖²; a pair with no more restarts the method
 
 
@@ -81,14 +83,24 @@ class Answer(NamedTuple):
     task: Task
 
 
+class Vectors(NamedTuple):
+    """What the server computes with. A model's arrays are laid end to end, so that their number costs no time."""
+
+    sums: Sums  # of the finished portions of this pass
+    memory: Any  # of L-BFGS; its `params` and `updates` are x and g of the last accepted point
+    direction: jax.Array  # d
+
+
 class Coordinator(NamedTuple):
     """State of the server."""
 
     board: Board
-    sums: Sums  # of the finished portions of this pass
-    memory: Any  # of L-BFGS; its `params` and `updates` are x and g of the last accepted point
-    direction: Params  # d
     search: Search
+    accepted: Params  # x, which outlasts an update that diverges
+    vectors: InPlace  # of `Vectors`
+
+
+Trial = tuple[Params, Coordinator]  # the center, and the state
 
 
 def sandblaster(
@@ -111,23 +123,25 @@ def sandblaster(
     coordinate = _coordinate(optax.scale_by_lbfgs(memory), sufficient_decrease, curvature, trials)
 
     def init(center: Params, workers: int) -> Coordinator:
-        pairs = optax.scale_by_lbfgs(memory).init(center)._replace(params=center)
-        direction = zeros(center)
-        return Coordinator(Board.begin(portions, workers), _nothing(center), pairs, direction, Search.anywhere())
+        x, _ = ravel_pytree(center)
+        pairs = optax.scale_by_lbfgs(memory).init(x)._replace(params=jnp.copy(x))
+        vectors = InPlace(Vectors(_nothing(x), pairs, jnp.zeros_like(x)))
+        return Coordinator(Board.begin(portions, workers), Search.anywhere(), center, vectors)
 
     def update(commits: Commits, state: Coordinator, center: Params) -> Update:
         commit: Commit = jax.tree.map(lambda leaf: leaf[0], commits.message)
         board, counts = state.board.tick(commit.task, commits.worker[0])
-        sums = jax.tree.map(lambda total, part: jnp.where(counts, total + part, total), state.sums, commit.sums)
-        state = state._replace(board=board, sums=sums)
-        center, state = jax.lax.cond(
-            jnp.all(board.done), coordinate, lambda center, state: (center, state), center, state
-        )
+        adds = counts & (commits.worker[0] != NOBODY)
+        vectors: Vectors = state.vectors.rows
+        portion = commit.sums._replace(gradient=ravel_pytree(commit.sums.gradient)[0])
+        sums = either(adds, jax.tree.map(jnp.add, vectors.sums, portion), vectors.sums)
+        state = state._replace(board=board, vectors=InPlace(vectors._replace(sums=sums)))
+        center, state = _apply_if(adds & jnp.all(board.done), coordinate, (center, state))
         board, task = state.board.give()
         replies = jax.tree.map(lambda leaf: leaf[None], Answer(center, task))
         told = {"duplicate": ~counts, "pass": commit.task.round, "step_size": state.search.step}
         metrics = {name: value.astype(jnp.float32) for name, value in told.items()}
-        return Update(center, state._replace(board=board), replies, metrics, norms(commits.message.sums.gradient))
+        return Update(center, state._replace(board=board), replies, metrics, norms(portion.gradient[None]))
 
     worker = WorkerRule(
         lambda window, task: (Commit(task, Sums(window.gradient, window.loss, window.steps)), task),
@@ -141,7 +155,7 @@ def sandblaster(
         ServerRule(init, update).declare(mean_only=False, elementwise=False),
         local=optax.identity(),
         warnings=_warnings(portions),
-        result=Result(lambda state: state.memory.params),
+        result=Result(lambda state: state.accepted),
     )
 
 
@@ -151,34 +165,39 @@ def _adopt(reply: Reply, window: Window, task: Task) -> tuple[Params, Task]:
     return reply.center, reply.task
 
 
-def _nothing(center: Params) -> Sums:
+def _nothing(vector: jax.Array) -> Sums:
     """Return the sums before the first portion."""
-    return Sums(zeros(center), jnp.zeros(()), jnp.zeros((), jnp.int32))
+    return Sums(jnp.zeros_like(vector), jnp.zeros(()), jnp.zeros((), jnp.int32))
 
 
-def _coordinate(
-    tx: optax.GradientTransformation, c1: float, c2: float, trials: int
-) -> Callable[[Params, Coordinator], tuple[Params, Coordinator]]:
+def _apply_if(condition: jax.Array, function: Callable[[T], T], value: T) -> T:
+    """Return a function's result if a condition holds, else its argument. A loop, since a choice would copy that."""
+    result: T = jax.lax.fori_loop(0, condition.astype(jnp.int32), lambda _, value: function(value), value)
+    return result
+
+
+def _coordinate(tx: optax.GradientTransformation, c1: float, c2: float, trials: int) -> Callable[[Trial], Trial]:
     """Return the coordinator's step at the end of a pass, from trial point and state to the next trial and state."""
 
-    def coordinate(trial: Params, state: Coordinator) -> tuple[Params, Coordinator]:
-        gradient = jax.tree.map(lambda g: g / state.sums.batches, state.sums.gradient)
-        value, slope = state.sums.loss / state.sums.batches, optax.tree.vdot(gradient, state.direction)
+    def coordinate(finished: Trial) -> Trial:
+        center, state = finished
+        sums, memory, direction = state.vectors.rows
+        trial, unravel = ravel_pytree(center)
+        gradient = sums.gradient / sums.batches
+        value, slope = sums.loss / sums.batches, optax.tree.vdot(gradient, direction)
         ends = state.search.ends(value, slope, c1, c2)
 
-        def turn() -> tuple[Any, Params, Search]:
-            found = (trial, gradient, value), (state.memory.params, state.memory.updates, state.search.value)
-            x, g, fx = jax.tree.map(lambda new, old: jnp.where(ends, new, old), *found)
-            step, memory = tx.update(g, _usable(state.memory, x, g), x)
-            direction = jax.tree.map(jnp.negative, step)
-            return memory, direction, Search.begin(fx, optax.tree.vdot(g, direction))
+        def turn(before: tuple[Any, jax.Array, Search]) -> tuple[Any, jax.Array, Search]:
+            memory, _, _ = before
+            x, g, fx = either(ends, (trial, gradient, value), (memory.params, memory.updates, state.search.value))
+            step, memory = tx.update(g, _usable(memory, x, g), x)
+            return memory, -step, Search.begin(fx, optax.tree.vdot(g, -step))
 
-        def stay() -> tuple[Any, Params, Search]:
-            return state.memory, state.direction, state.search.next(value, slope, c1)
-
-        memory, direction, search = jax.lax.cond(ends | (state.search.trials >= trials), turn, stay)
-        center = jax.tree.map(lambda x, d: x + search.step * d, memory.params, direction)
-        return center, Coordinator(state.board.again(), _nothing(center), memory, direction, search)
+        staying = memory, direction, state.search.next(value, slope, c1)
+        memory, direction, search = _apply_if(ends | (state.search.trials >= trials), turn, staying)
+        vectors = InPlace(Vectors(_nothing(trial), memory, direction))
+        state = Coordinator(state.board.again(), search, unravel(memory.params), vectors)
+        return unravel(memory.params + search.step * direction), state
 
     return coordinate
 

@@ -13,13 +13,15 @@ from distopt.errors import ConfigError
 from distopt.optimizers.parts.line_search import Search
 from distopt.optimizers.parts.portions import Board, Task
 from distopt.optimizers.sandblaster import Commit, Coordinator, Sums, sandblaster
-from distopt.rules import Commits, Update
+from distopt.rules import NOBODY, Commits, Update
 from distopt.schema.choices import packaged
 from distopt.testing import train
 from distopt.training.checks.fidelity import require_faithful
 from distopt.training.checks.warnings import warnings_of
 from distopt.training.plan.experiment import Experiment
+from distopt.training.server.update import compile_fold
 from distopt.training.worker.batches import portion_indices
+from distopt.trees import owned
 from tests import small
 from tests.optimizers.tools import array, equal
 from tests.small import SGD, UNEVEN, blobs
@@ -84,15 +86,31 @@ def test_copies_count_once_and_late_ones_are_dropped() -> None:
     assert (first.replies.task.portion, first.metrics["duplicate"]) == (1, 0)
     again = answer(first.state, 2, Task.first(), 1.0)
     assert again.metrics["duplicate"] == 1
-    equal(again.state.sums.gradient, 1)
+    equal(again.state.vectors.rows.sums.gradient, 1)
     equal(again.center, 2)
     last = answer(again.state, 1, Task.first(), 3.0)
     assert (last.metrics["duplicate"], last.replies.task.round) == (0, 1)
     equal(last.center, 2 - 1)  # the mean gradient is 2; the first step has length 1
     late = answer(last.state, 0, Task(jnp.int32(0), jnp.int32(1)), 3.0)
     assert late.metrics["duplicate"] == 1
-    equal(late.state.sums.gradient, 0)
+    equal(late.state.vectors.rows.sums.gradient, 0)
     assert (late.replies.task.round, late.replies.task.portion) == (1, 1)
+
+
+def test_a_commit_of_nobody_leaves_what_is_in_place() -> None:
+    state = answer(sandblaster(**SETTINGS | {"portions": 2}).server.init(array(2), 2), 0, Task.first(), 1.0).state
+    after = answer(state, NOBODY, Task(jnp.int32(0), jnp.int32(1)), 3.0).state  # it would end the pass
+    jax.tree.map(np.testing.assert_array_equal, after.vectors, state.vectors)
+
+
+def test_a_pass_that_diverges_leaves_the_last_accepted_point() -> None:
+    rules = sandblaster(**SETTINGS | {"portions": 1})
+    fold, center, one = compile_fold(rules), array(2), np.ones(1, np.int32)
+    state = owned(lambda: rules.server.init(center, 1))
+    for number, (gradient, loss) in enumerate([(2.0, 2.0), (1.0, 0.5), (np.inf, 0.1)]):
+        commit = Commit(Task(jnp.int32(number), jnp.int32(0)), Sums(array(gradient), jnp.float32(loss), jnp.int32(1)))
+        center, state = fold(center, state, [commit], 0 * one, 0 * one, one, None).update[:2]
+    equal(rules.evaluated(center, state), 1)
 
 
 def test_portions_are_given_in_order_then_copies_of_the_longest_under_way() -> None:

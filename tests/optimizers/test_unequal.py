@@ -144,7 +144,7 @@ def test_ca2fl_by_hand() -> None:
     first = 0.5 * (2 + 4) / 2  # h̄ was zero
     second = 0.5 * ((8 - 4 + 6 - 8) / 2 + (2 + 4) / 2)
     equal([update.center[0] for update in results], 0, first, first, first + second, first + second)
-    np.testing.assert_allclose(results[-1].state.table.rows, [[2], [6]])
+    np.testing.assert_allclose(results[-1].state.table.rows.rows, [[2], [6]])
 
 
 def test_what_is_left_of_a_buffer_is_applied_as_nobodys() -> None:
@@ -152,7 +152,7 @@ def test_what_is_left_of_a_buffer_is_applied_as_nobodys() -> None:
     last = server(rule, array(0), *rows)[-1]
     center, state = idle(rule, last.center, last.state, array(0), 1, 1)
     equal(center, (2 + 4 + 0) / 3)
-    equal(state.table.rows, [2], [4])
+    equal(state.table.rows.rows, [2], [4])
 
 
 def test_scaffold_alone_is_local_training() -> None:

@@ -55,16 +55,15 @@ def describe_meeting(delta, partner):
     return [delta], ONE, 0 * ONE, ONE, None, Links(np.array([[1, partner]]), np.full((1, 2), 0.5, np.float32))
 
 
-#: whose update is defined by a mean over a table with a row for each worker
-AVERAGE_A_TABLE = {"ace", "iag", "ringleader", "ca2fl"}
 WORKERS, PARAMETERS = 37, 11
 ONES = str([1.0] * PARAMETERS).replace(" ", "")
 TASK = f"launcher=sim model=quadratic model.start={ONES} model.curvatures={ONES} dataset=none workers={WORKERS} steps=8"
+FORGETFUL = "ace optimizer.forget_after=5"
 ENGINES = {"one by one": "launcher.width=1", "batched": "launcher.width=4", "chained": "launcher.share_programs=true"}
 
 
 def is_asynchronous(name):
-    return name not in AVERAGE_A_TABLE and build(validate(compose(f"{TASK} optimizer={name}"))).budget.quorum == 1
+    return build(validate(compose(f"{TASK} optimizer={name}"))).budget.quorum == 1
 
 
 def list_whole_table_operations(words, monkeypatch, folder):
@@ -93,7 +92,7 @@ def list_whole_table_operations(words, monkeypatch, folder):
 
 
 @pytest.mark.parametrize("engine", ENGINES)
-@pytest.mark.parametrize("settings", [*sorted(choices("optimizer")), "downpour compression=both"])
+@pytest.mark.parametrize("settings", [*sorted(choices("optimizer")), "downpour compression=both", FORGETFUL])
 def test_no_update_of_one_commit_copies_the_rows_of_all_workers(tmp_path, monkeypatch, settings, engine):
     if is_asynchronous(settings):
         words = f"{TASK} optimizer={settings} {ENGINES[engine]}"

@@ -14,8 +14,11 @@ from distopt.system.extras import optional
 from distopt.system.terminal import say
 
 if TYPE_CHECKING:
+    from omegaconf import DictConfig
+
     from distopt.analysis.comparison.sources import Sources
     from distopt.config import Combination
+    from distopt.records import Watch
     from distopt.report.comparison.compare import Comparison
     from distopt.runner.plugin import Plugin
     from distopt.runner.resources import Resources
@@ -110,16 +113,26 @@ def main(arguments: list[str]) -> int:
         return _run_several(runs, arguments, resources, plugin)
     if own:
         raise ConfigError(f"{own[-1]}: applies only to a sweep, and this is a single run; add -m, or leave it out")
-    from distopt.runner import run as runner
-    from distopt.runner.display import Terminal
-    from distopt.runs import checkpoints, commands
+    return _run_one(runs[0].config, arguments, watch)
 
-    finished = runner.run(runs[0].config, Terminal(), watch, signals=True)
-    commands.record(finished.folder)
-    if finished.status in ("interrupted", "failed") and checkpoints.exists(finished.folder):
-        process.mute_unread_output()
-        say("the run has a checkpoint: repeat the command to resume it", file=sys.stderr)
-    _show(finished, arguments)
+
+def _run_one(config: "DictConfig", arguments: list[str], watch: "Watch") -> int:
+    """Carry out a single run, and show how it ended."""
+    from distopt.launchers.ray import early_cluster
+    from distopt.system import process
+
+    with early_cluster.started_for(config):
+        from distopt.runner import run as runner  # imports JAX, while Ray starts
+        from distopt.runner.display import Terminal
+        from distopt.runs import checkpoints, commands
+
+        finished = runner.run(config, Terminal(), watch, signals=True)
+        early_cluster.begin_end()
+        commands.record(finished.folder)
+        if finished.status in ("interrupted", "failed") and checkpoints.exists(finished.folder):
+            process.mute_unread_output()
+            say("the run has a checkpoint: repeat the command to resume it", file=sys.stderr)
+        _show(finished, arguments)
     return EXIT_CODES.get(finished.status, 1)
 
 

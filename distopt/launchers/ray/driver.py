@@ -385,10 +385,10 @@ class Driver:
             with suppress(Lost):
                 details["placement"]["evaluator"] = evaluator.ping().node
         details["actors"] = []
-        for team in self._teams:
-            for actor in team.actors:
-                with suppress(Lost):
-                    details["actors"].append(actor.describe())
+        # At the same time, as in training: each measures how fast its device multiplies matrices.
+        for description in [start_thread(actor.describe) for team in self._teams for actor in team.actors]:
+            with suppress(Lost):
+                details["actors"].append(description.result())
         details["cpus_per_actor"] = self._actors.pool.layout.cpus
         details["gpus_per_actor"] = self._actors.pool.layout.gpus
         if speeds := self._experiment.budget.speeds:

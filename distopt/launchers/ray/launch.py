@@ -7,7 +7,7 @@ snapshots of the center after it. So neither compilation nor evaluation takes ti
 
 from collections import Counter
 from collections.abc import Generator, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from functools import partial
 from types import ModuleType
 from typing import NamedTuple
@@ -15,6 +15,7 @@ from typing import NamedTuple
 from distopt import plugins
 from distopt.errors import ConfigError
 from distopt.launchers import reuse
+from distopt.launchers.ray import early_cluster
 from distopt.launchers.ray.actor_memory import check_actors
 from distopt.launchers.ray.driver import Driver
 from distopt.launchers.ray.hosts import local_cluster, nodes, session
@@ -22,6 +23,7 @@ from distopt.launchers.ray.hosts.calls import Stopped
 from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import layout
 from distopt.launchers.ray.memory import count_device_bytes, memory
+from distopt.launchers.ray.needs import Needs
 from distopt.launchers.ray.object_store import choose_store_bytes
 from distopt.launchers.ray.startup import start_actors
 from distopt.launchers.saved_state import LoopState
@@ -41,15 +43,6 @@ RESTORED = 3  # times from one checkpoint: after these, the next server would mo
 PLANS_ENGINE = False
 
 
-class Needs(NamedTuple):
-    """What a run asks of its cluster."""
-
-    address: str | None
-    log: bool
-    store: int  # bytes of a local cluster's object store
-    gpus: tuple[str, ...] = ()  # of a local cluster, by name; none: those that Ray counts
-
-
 class Cluster(NamedTuple):
     """A cluster that this process is connected to."""
 
@@ -59,8 +52,7 @@ class Cluster(NamedTuple):
 
     def suits(self, needs: Needs) -> bool:
         """Return whether another run can use it."""
-        is_alike = self.needs._replace(store=needs.store) == needs
-        return is_alike and self.needs.store >= needs.store and self.ray.is_initialized()
+        return self.needs.covers(needs) and self.ray.is_initialized()
 
 
 def check(experiment: Experiment) -> list[str]:
@@ -194,16 +186,21 @@ def _train(
 @contextmanager
 def _cluster(needs: Needs) -> Iterator[Cluster]:
     """Start a local cluster, or connect to an existing one."""
-    address, log, store, gpu_names = needs
-    with (
-        local_cluster.started(cores(), store, log, gpu_names) if address is None else nodes.joined(address, log) as ray
-    ):
+    with _connect(needs) as ray:
         idle = Idle(ray)
         try:
             yield Cluster(ray, needs, idle)
         finally:
             if ray.is_initialized():
                 idle.clear()
+
+
+def _connect(needs: Needs) -> AbstractContextManager[ModuleType]:
+    if ray := early_cluster.take(needs):
+        return nullcontext(ray)  # the command ends it
+    if needs.address is not None:
+        return nodes.joined(needs.address, needs.log)
+    return local_cluster.started(cores(), needs.store, needs.log, needs.gpus)
 
 
 def _needs(experiment: Experiment) -> Needs:

@@ -4,11 +4,11 @@ import sys
 
 from distopt.datasets.dataset import in_memory
 from distopt.launchers.ray.hosts import local_cluster
+from distopt.launchers.ray.needs import LEAST_BYTES
 from distopt.system.files.folders import SHARED, count_free_bytes
 from distopt.training.plan.experiment import Experiment
 from distopt.trees import tree_bytes
 
-LEAST_BYTES = 200 * 2**20
 MAC_BYTES = 2**31  # Ray refuses a larger store on macOS
 ON_DISK_BYTES = 10**10  # and a larger one that does not fit into /dev/shm
 

@@ -201,8 +201,8 @@ def _check_placement(
 ) -> Placement:
     """Wait until all actors answer, and return their nodes; raises DistoptError if these break a promise."""
     pings = [server.ping.submit() for server in servers]
-    locations = waiter.gather(pings, "the server to start on the driver's node")
     preload.now()
+    locations = waiter.gather(pings, "the server to start on the driver's node")
     workers = [actor for team in teams for actor in team.actors]
     locations += waiter.gather([actor.ping.submit() for actor in workers])
     for actor, location in zip([*servers, *workers], locations, strict=True):

@@ -7,13 +7,16 @@ parts the cluster does not start at all, rather than start unprotected.
 import os
 import re
 import secrets
+import shutil
 import subprocess
 import sys
 import tempfile
 import warnings
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import CancelledError
 from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
+from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
@@ -37,7 +40,13 @@ _free_at_start: list[int] = []  # bytes, while a cluster runs
 
 
 @contextmanager
-def started(cpus: int, memory: int | None = None, log: bool = False, gpus: Sequence[str] = ()) -> Iterator[Any]:
+def started(
+    cpus: int,
+    memory: int | None = None,
+    log: bool = False,
+    gpus: Sequence[str] = (),
+    pause: Callable[[], None] = lambda: None,
+) -> Iterator[Any]:
     """Run a cluster for the duration of a block, unless the program is connected to one; yield the module `ray`.
 
     Its token is `RAY_AUTH_TOKEN`, or a random one that exists only in the environment of its processes. A token file
@@ -48,9 +57,11 @@ def started(cpus: int, memory: int | None = None, log: bool = False, gpus: Seque
         memory: bytes of its object store; None: Ray's default.
         log: whether to show what actors print.
         gpus: that it offers, by their names in CUDA_VISIBLE_DEVICES; none: as many cards as Ray counts.
+        pause: is called once the daemons get ready by themselves. It gives up the start by raising CancelledError.
 
     Raises:
         DistoptError: it does not start.
+        CancelledError: from `pause`; no process and no file is left.
     """
     if ray := session.connected():
         yield ray
@@ -65,10 +76,16 @@ def started(cpus: int, memory: int | None = None, log: bool = False, gpus: Seque
     # JAX warns of forks, because it has threads. Ray starts another program in each at once.
     warnings.filterwarnings("ignore", r"os\.fork\(\) was called", RuntimeWarning)
     free_bytes = system_memory.free()
+
+    def pause_and_measure() -> None:
+        nonlocal free_bytes
+        pause()  # in which the driver may load its libraries and data
+        free_bytes = system_memory.free()
+
     skips_gpus = list(gpus) != [str(index) for index in range(len(gpus))]  # Ray would take the first ones
     forced = FORCED | ({"CUDA_VISIBLE_DEVICES": ",".join(gpus)} if skips_gpus else {})
     with session.configured({"RAY_AUTH_TOKEN": secrets.token_hex(32), **DEFAULTS}, forced) as ray:
-        _start_patiently(ray, options)
+        _start_patiently(ray, options, pause_and_measure)
         _free_at_start.append(free_bytes)
         try:
             yield ray
@@ -87,13 +104,20 @@ def read_free_memory() -> int:
     return _free_at_start[0] if running() else system_memory.free()
 
 
-def _start_patiently(ray: Any, options: dict[str, Any]) -> None:
+def _start_patiently(ray: Any, options: dict[str, Any], pause: Callable[[], None]) -> None:
     """Start Ray, and try again if it times out; raises DistoptError."""
+    folder = Path(options.get("_temp_dir") or f"{_find_usual_folder()}/ray")
+    earlier_sessions = _list_own_sessions(folder)
     for attempt in range(1, STARTS + 1):
-        daemons = _Daemons(ray._private.services)
+        daemons = _Daemons(ray._private.services, pause)
         try:
             _start(ray, options, daemons)
             return
+        except (CancelledError, KeyboardInterrupt):
+            daemons.kill()
+            ray.shutdown()
+            _remove_sessions(folder, _list_own_sessions(folder) - earlier_sessions)
+            raise
         except Exception as error:  # a node that does not come up in time raises a plain Exception
             daemons.kill()
             ray.shutdown()
@@ -101,6 +125,21 @@ def _start_patiently(ray: Any, options: dict[str, Any]) -> None:
             if attempt == STARTS or not re.search("timed? ?out", f"{type(error).__name__} {words}", re.IGNORECASE):
                 raise DistoptError(f"launcher: Ray does not start ({words}); launcher=sim needs no Ray") from None
         say(f"Ray starts slowly, as on a busy machine; attempt {attempt + 1} of {STARTS}", file=sys.stderr)
+
+
+def _list_own_sessions(folder: Path) -> set[Path]:
+    """Return the folders with logs and sockets that Ray has made for a process with this id."""
+    return set(folder.glob(f"session_*_{os.getpid()}"))
+
+
+def _remove_sessions(folder: Path, sessions: set[Path]) -> None:
+    """Remove some sessions from Ray's folder, with its link to the latest one, and the folder if nothing is left."""
+    for each in sessions:
+        shutil.rmtree(each, ignore_errors=True)
+    with suppress(OSError):  # others use the folder too
+        if not (latest := folder / "session_latest").exists():
+            latest.unlink(missing_ok=True)
+        folder.rmdir()
 
 
 def _start(ray: Any, options: dict[str, Any], daemons: "_Daemons") -> None:
@@ -130,8 +169,9 @@ class _Daemons:
     reaper leads it.
     """
 
-    def __init__(self, services: Any) -> None:
+    def __init__(self, services: Any, pause: Callable[[], None]) -> None:
         self._services = services
+        self._pause = pause
         self._spawn: Callable[..., Any] = services.start_ray_process
         self._processes: list[subprocess.Popen[bytes]] = []
         self._group: int | None = None  # the reaper's
@@ -147,6 +187,8 @@ class _Daemons:
             self._group = daemon.process.pid
         else:
             daemon.process.terminate = partial(_kill_tree, daemon.process.pid)  # `ray.shutdown` would wait in vain
+        if process_type == "raylet":  # the last one, for which Ray waits a second
+            self._pause()
         return daemon
 
     def kill(self) -> None:
@@ -160,9 +202,14 @@ class _Daemons:
 def _kill_tree(pid: int) -> None:
     with suppress(psutil.NoSuchProcess):
         root = psutil.Process(pid)
+        root.suspend()  # so that it starts no further child
         for process in (root, *root.children(recursive=True)):
             with suppress(psutil.NoSuchProcess):
                 process.kill()
+
+
+def _find_usual_folder() -> str:
+    return os.environ.get("RAY_TMPDIR") or tempfile.gettempdir()
 
 
 def _short_folder() -> dict[str, str]:
@@ -171,7 +218,7 @@ def _short_folder() -> dict[str, str]:
     Raises:
         DistoptError: there is no folder with a short name.
     """
-    usual = os.environ.get("RAY_TMPDIR") or tempfile.gettempdir()
+    usual = _find_usual_folder()
     if len(os.fsencode(f"{usual}{SOCKET}")) <= LONGEST_SOCKET:
         return {}
     short = next((folder for folder in ("/tmp", "/var/tmp") if os.access(folder, os.W_OK | os.X_OK)), None)

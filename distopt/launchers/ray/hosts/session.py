@@ -77,10 +77,16 @@ def _reload_authentication(ray: Any) -> None:
 
 def init(ray: Any, **options: Any) -> None:
     """Call `ray.init`, and keep the handler of SIGTERM: Ray's own would exit before anything is saved."""
+    with keeping_sigterm_handler(), patch("ray._private.utils.set_sigterm_handler"):
+        ray.init(logging_level="ERROR", **options)
+
+
+@contextmanager
+def keeping_sigterm_handler() -> Iterator[None]:
+    """Install the handler of SIGTERM again after a block in which Ray's C++ core replaces it; in the main thread."""
     handler = signal.getsignal(signal.SIGTERM)
     try:
-        with patch("ray._private.utils.set_sigterm_handler"):
-            ray.init(logging_level="ERROR", **options)
+        yield
     finally:
         if handler is not None and threading.current_thread() is threading.main_thread():
-            signal.signal(signal.SIGTERM, handler)  # Ray's C++ core installs one too
+            signal.signal(signal.SIGTERM, handler)

@@ -41,12 +41,12 @@ def measure_staleness(data: Path) -> Iterator[Measure]:
 
 
 def all_reduce(data: Path) -> Iterator[Measure]:
-    """Measure equally many bytes in few and in many arrays, between two workers, beside PyTorch's all-reduce."""
+    """Measure equally many bytes in few and in many arrays, between two workers, beside the same work in PyTorch."""
     for model in (LARGE, DEEP):
         result = run(model, *OFTEN, "optimizer=averaging", "workers=2", "launcher.exchange=allreduce", data=data)
         sizes = [array.size for array in result.params.values()]
         what = f"an exchange of {4 * sum(sizes) / 1e6:.2g} MB in {len(sizes)} arrays by all-reduce, on one node"
-        yield Measure(what, "ms", _milliseconds(result.commits), "PyTorch's gloo", [_time_gloo(sizes)])
+        yield Measure(what, "ms", _milliseconds(result.commits), "the same in PyTorch", [_time_gloo(sizes)])
 
 
 def _time_gloo(sizes: list[int]) -> float:

@@ -11,6 +11,7 @@ from scripts.bench import (
     converted,
     exchange,
     layers,
+    main_command,
     memory,
     own_model_run,
     readers,
@@ -44,7 +45,8 @@ PARTS = {
     "peers": Part("Beside other libraries", each(compare.beside, work.ROWS)),
     "commands": Part(
         "Whole commands",
-        each(waiting.command, waiting.COMMANDS)
+        {"main": main_command.measure_command}
+        | each(waiting.command, waiting.COMMANDS)
         | {"folders": waiting.many_folders, "first_sweep": waiting.measure_first_sweep, "nodes": waiting.two_nodes}
         | {"round_sizes": waiting.measure_round_sizes, "own_loss": waiting.measure_own_loss}
         | {"cnn": cnn_run.measure_run, "own_model": own_model_run.measure_run, "tuning": tuning.measure_tuning}

@@ -40,6 +40,9 @@ SIZES = {
 }
 NEAREST = {("topology=hypercube optimizer=dpsgd", "workers"): "workers=128"}  # for a method that refuses a size
 SLOW = 5  # plain rounds above which the reference must give a reason
+#: always published: written plainly, each would be slow at some size
+WATCHED = [f"optimizer={name}" for name in ("ace", "iag", "ringleader", "ca2fl", "sandblaster", "gem")]
+WATCHED += ["compression=qsgd"]
 
 
 def list_methods(group: str) -> list[str]:
@@ -55,7 +58,7 @@ def list_overrides(changes: str) -> list[str]:
 
 
 def find_worst(group: str, data: Path) -> Iterator[Measure]:
-    """Scan a group; return each method's worst size if it is `SLOW`, or else the worst row of all."""
+    """Scan a group; return each method's worst size if it is `SLOW` or `WATCHED`, or else the worst of all."""
     file = data.with_name("scan.json")
     command = [sys.executable, "-m", __name__, group, f"--times={tools.TIMES}", f"--output={file}"]
     subprocess.run(command, stdout=sys.stderr, check=True, cwd=Path(__file__).parents[2])
@@ -68,9 +71,10 @@ def select_worst(rows: Sequence[dict[str, Any]]) -> list[Measure]:
     for row in sorted(rows, key=compute_ratio, reverse=True):
         by_method.setdefault(row["method"], row)
     worst = list(by_method.values())
+    shown = [row for row in worst if compute_ratio(row) > SLOW or row["method"] in WATCHED]
     return [
         Measure(f"`{row['method']}`, {SIZES[row['size']][0]}", "ms", row["ms"], "a plain round", row["plain_ms"])
-        for row in [row for row in worst if compute_ratio(row) > SLOW] or worst[:1]
+        for row in shown or worst[:1]
     ]
 
 

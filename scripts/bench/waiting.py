@@ -22,7 +22,6 @@ SPOT_RUN = "run launcher=sim model=logistic workers=32 optimizer=diloco optimize
 COMMANDS = {  # with a description where the command is too long to show
     "predict": (f"predict optimizer=adag workers=16 {BUDGET}", None),
     "sim": (f"run optimizer=adag workers=16 launcher=sim {BUDGET}", None),
-    "ray": (f"run optimizer=adag workers=16 {BUDGET}", None),
     "sweep": (
         f"run -m launcher=sim epochs=5 budget=per_worker workers=8 local.learning_rate={RATES} seed=range(10)",
         "a sweep of 200 simulated runs: 8 workers, 5 epochs of the digits",

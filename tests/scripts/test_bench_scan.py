@@ -30,6 +30,8 @@ def test_each_slow_method_is_published_with_its_worst_size_or_else_the_slowest()
     rows = [{"method": method, "size": size, "ms": [ms], "plain_ms": [2]} for method, size, ms in times]
     assert [line.what for line in scan.select_worst(rows)] == ["`c`, 60 arrays", "`a`, 160 workers"]
     assert [line.values for line in scan.select_worst([rows[4], rows[2]])] == [[10]]
+    watched = {"method": "optimizer=ace", "size": "base", "ms": [3], "plain_ms": [2]}
+    assert [line.values for line in scan.select_worst([*rows, watched])] == [[20], [14], [3]]
 
 
 def test_a_round_has_a_step_of_every_worker_also_without_a_barrier():

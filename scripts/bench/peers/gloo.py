@@ -1,6 +1,7 @@
-"""Prints the median milliseconds of PyTorch's all-reduce between two processes; arguments are the sizes of arrays.
+"""Prints the median milliseconds of an exchange by PyTorch's gloo between two processes; arguments are arrays' sizes.
 
-As in DistributedDataParallel, the arrays are copied into one buffer, whose parts are the results.
+It does what distopt's exchange does for model averaging: the norm of the commit, the sum, the mean, and a check that
+this is finite. As in DistributedDataParallel, the arrays are copied into one buffer, whose parts are the results.
 """
 
 import statistics
@@ -14,13 +15,22 @@ from torch import distributed
 TIMES = 50
 
 
+def _average(arrays: list[torch.Tensor], bucket: torch.Tensor) -> None:
+    torch.cat(arrays, out=bucket)
+    norm = torch.dot(bucket, bucket).sqrt()
+    distributed.all_reduce(bucket)
+    bucket /= distributed.get_world_size()
+    if not (norm.isfinite() and bucket.sum().isfinite()):
+        raise FloatingPointError("the exchange has diverged")
+
+
 def _process(rank: int, sizes: list[int], meeting: str) -> None:
     torch.set_num_threads(1)
     distributed.init_process_group("gloo", f"file://{meeting}", world_size=2, rank=rank)
     arrays, bucket, seconds = [torch.rand(size) for size in sizes], torch.zeros(sum(sizes)), []
     for _ in range(TIMES):
         began = time.perf_counter()
-        distributed.all_reduce(torch.cat(arrays, out=bucket))
+        _average(arrays, bucket)
         seconds.append(time.perf_counter() - began)
     distributed.destroy_process_group()
     if rank == 0:

@@ -2,7 +2,7 @@
 
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, nullcontext
 from functools import lru_cache, partial
 from math import gcd
@@ -16,6 +16,7 @@ from distopt import config as configuration
 from distopt import plugins
 from distopt.errors import DistoptError
 from distopt.launchers import reuse
+from distopt.launchers.inprocess.engine_plan import EnginePlan
 from distopt.launchers.interface import is_virtual
 from distopt.launchers.saved_state import EngineKind
 from distopt.records import ANSWERED, FINISHED
@@ -109,6 +110,7 @@ class Sweep:
         self._processes = processes or 1
         self._plans_cores = (plans_cores or processes is None) and not (executor or plugin)
         self._core_plan: CorePlan | None = None
+        self._engine_plans: dict[Hashable, EnginePlan | None] = {}
         self._max_group_size = together
         self._seconds: list[float] = []  # wall seconds of the runs made so far
         self._interrupted = False
@@ -179,7 +181,7 @@ class Sweep:
         counts = Counter(job.workload for job in simulated.values())
         configs = {job.workload: job.plain for job in simulated.values()}
         work = [SimilarRuns(configs[workload], count) for workload, count in counts.items()]
-        tasks = _separate_chained(self._list_groups(simulated), simulated)
+        tasks = self._list_groups(simulated, separates_chained=True)
         self._core_plan = plan_cores(Resources(self._asked_processes), work, len(tasks))
         self._processes = self._core_plan.processes if self._core_plan else self._asked_processes or 1
         if self._core_plan and self._core_plan.has_children:  # which print nothing
@@ -281,9 +283,7 @@ class Sweep:
 
     def _attempt_groups(self, jobs: Mapping[int, Job], announce: Callable[[Group], None]) -> Attempts:
         """Train group after group: first those that child processes make, then the rest in this process."""
-        groups = self._list_groups(jobs)
-        if self._processes > 1:
-            groups = _separate_chained(groups, jobs)
+        groups = self._list_groups(jobs, separates_chained=self._processes > 1)
         has_children = self._executor or self._processes > 1 or (self._core_plan and self._core_plan.has_children)
         delegated = [group for group in groups if has_children and is_virtual(jobs[group[0]].plain)]
         if delegated:
@@ -315,12 +315,27 @@ class Sweep:
             return min(self._processes, len(jobs))
         return 1
 
-    def _list_groups(self, jobs: Mapping[int, Job]) -> list[Group]:
-        """Return the runs that train together. That changes their rounding, so it does not depend on the processes."""
+    def _list_groups(self, jobs: Mapping[int, Job], *, separates_chained: bool) -> list[Group]:
+        """Return the runs that train together. That changes their rounding, so it does not depend on the processes.
+
+        Only runs of the chained engine may be separated, since it takes them one after the other anyway.
+        """
         groups: list[Group] = []
         for similar_groups in alike(together(jobs), jobs):
-            groups += self._split_groups(similar_groups, jobs)
+            for group in self._split_groups(similar_groups, jobs):
+                engine_plan = self._preview_engine(jobs[group[0]]) if separates_chained and len(group) > 1 else None
+                if engine_plan and engine_plan.kind is EngineKind.CHAINED:
+                    groups += [[i] for i in group]
+                else:
+                    groups.append(group)
         return groups
+
+    def _preview_engine(self, job: Job) -> EnginePlan | None:
+        """Return a job's plan, which is kept since making it may load the job's data."""
+        key = job.fingerprint, job.sources, job.plain["resume"]
+        if key not in self._engine_plans:
+            self._engine_plans[key] = preview_engine(job.plain)
+        return self._engine_plans[key]
 
     def _split_groups(self, groups: list[Group], jobs: Mapping[int, Job]) -> list[Group]:
         """Split groups that share programs into as many runs at a time as can train together.
@@ -329,7 +344,7 @@ class Sweep:
         """
         max_size = self._max_group_size or len(jobs)
         if max(map(len, groups)) > 1:
-            engine_plan = preview_engine(jobs[groups[0][0]].plain)
+            engine_plan = self._preview_engine(jobs[groups[0][0]])
             max_size = min(max_size, engine_plan.group_size if engine_plan else 1)
         common_size = gcd(*(len(group) for group in groups if len(group) < MANY))
         portions = []
@@ -399,18 +414,6 @@ def sweep(
             open_output(config.output)
         planned = Sweep(console, ended, compares=compares, processes=processes, executor=executor, plans_cores=True)
         return planned.run(configs)
-
-
-def _separate_chained(groups: Sequence[Group], jobs: Mapping[int, Job]) -> list[Group]:
-    """Give each run of the chained engine a group of its own. It takes them one after the other anyway."""
-    separated = []
-    for group in groups:
-        engine_plan = preview_engine(jobs[group[0]].plain) if len(group) > 1 else None
-        if engine_plan and engine_plan.kind is EngineKind.CHAINED:
-            separated += [[i] for i in group]
-        else:
-            separated.append(group)
-    return separated
 
 
 def _refresh_fingerprint(job: Job) -> Job:

@@ -57,7 +57,7 @@ all other settings:
   distopt run optimizer=diloco --cfg job  every setting of a run with its value, without training
   docs/reference/configuration.md         what each one means
 
-A simulated sweep uses several cores with processes=4, or a Ray cluster with address=auto.
+A simulated sweep uses all cores; processes=4 sets how many processes, and address=auto uses a Ray cluster.
 """
 EXIT_CODES = {"done": 0, "stopped": 0, "interrupted": 130, "not started": 130}
 

@@ -5,6 +5,7 @@ import pandas as pd
 import pytest
 
 from distopt import datasets
+from distopt.cli import main
 from distopt.datasets.encoding import Source
 from distopt.datasets.tabular import conversion, frames, leaks
 
@@ -67,7 +68,10 @@ def test_summaries_are_no_samples(listed):
     for _ in range(2):  # a converted table is then in the cache
         data = read(SUMMARIES[listed], kind="numbers")
         np.testing.assert_equal(list_arrays(data), expected)
-        assert (data.told[1], data.warnings) == (f"t.csv: left out as a summary of the other rows: {listed.partition(' in ')[0]}", ())
+        assert (data.told[1], data.warnings) == (
+            f"t.csv: left out as a summary of the other rows: {listed.partition(' in ')[0]}",
+            (),
+        )
 
 
 def test_a_median_is_no_sample():
@@ -147,3 +151,10 @@ def test_the_only_feature_stays_with_a_warning():
 
 def test_an_agreement_that_may_be_chance_is_no_copy():
     assert read(SORTED.assign(other=CODES).iloc[94:106]).shape == (3,)
+
+
+def test_a_tuning_lists_what_it_leaves_out(capsys):
+    SORTED.assign(code=CODES).to_csv("t.csv", index=False)
+    words = "launcher=sim model=logistic dataset.file=t.csv workers=1 steps=2 trials=1 seeds=1 final_seeds=2"
+    assert main(["tune", *words.split(), "optimizer=sequential", "processes=1"]) == 0
+    assert "".join(capsys.readouterr()).count("left out: code (the label once more)") == 1

@@ -18,7 +18,7 @@ from distopt.search.tuning.contenders import Contender, build_contenders
 from distopt.search.tuning.protocol import goal_of
 from distopt.search.tuning.settings import Settings
 from distopt.training import building
-from distopt.training.plan.loading import reusing
+from distopt.training.plan.loading import loaded, reusing
 
 
 class Entrants(NamedTuple):
@@ -46,6 +46,7 @@ class Workload(NamedTuple):
     folder: Path = Path()  # of its runs
     contents: Mapping[str, str] = {}  # of the first contender's inputs
     request: Mapping[str, str] = {}  # see `read_request`
+    data_lines: Sequence[str] = ()  # how the user's data were read, and what was left out
     # The rest describes it in the tables of a study.
     cluster: str = ""  # with the number of workers, for readers
     cluster_id: str = ""  # equal for workloads with the same cluster and workers
@@ -95,7 +96,8 @@ def build_workload(
     contenders = list(map(_limit_second_start, entrants.contenders))
     config, shared = validate(contenders[0].config()), _collect_shared(contenders)
     described = shared, Path(config["output"]), hash_inputs(config), read_request(config)
-    return Workload(name, overrides, contenders, settings, goal, entrants.unfit, *described)
+    data = loaded(located(config))
+    return Workload(name, overrides, contenders, settings, goal, entrants.unfit, *described, data.told if data else ())
 
 
 def _limit_second_start(contender: Contender) -> Contender:

@@ -8,8 +8,11 @@ import pandas as pd
 import pytest
 
 import distopt
+from distopt.analysis.comparison.sources import gather
 from distopt.cli import main
 from distopt.config import compose
+from distopt.report.comparison.compare import compare_runs
+from distopt.report.labels import choose_names
 
 PROBLEM = "launcher=sim model=booth dataset=none workers=2 steps=40 local=sgd local.learning_rate=0.02"
 STUDY = f"""\
@@ -55,3 +58,12 @@ def test_a_study_tunes_each_workload_for_its_own_goal(tmp_path, monkeypatch, cap
 def test_the_options_of_a_study_need_one(capsys):
     assert main(["tune", "optimizer=agn", "--cost"]) != 0
     assert "name its file first" in capsys.readouterr().err
+
+
+def test_a_method_without_final_runs_keeps_its_title(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("mine.py").write_text(MINE.replace("def mine", 'from distopt import titled\n@titled("My method")\ndef mine'))
+    main(["tune", *PROBLEM.split(), "optimizer=./mine.py", "target=1e-30", "trials=1", "seeds=1"])
+    groups = compare_runs(gather([Path("tuning")])).groups
+    assert not groups[0].runs
+    assert choose_names(groups).name_contender("mine") == "My method"

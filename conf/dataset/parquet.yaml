@@ -9,7 +9,7 @@ index_col: null  # column that only names the rows; null: those that number them
 clean: true  # impute missing values, one-hot encode categories, read formatted numbers, merge spellings; false: numeric columns only
 standardize: true  # shift and scale each feature to mean 0 and standard deviation 1 over the training part; one-hot and other features of 0 and 1 stay as they are
 text: null  # column of documents, whose bytes are the tokens of a language model; for model=hf, of its texts
-context: 64  # of texts: most tokens of a sample
+context: auto  # of texts: most tokens of a sample; auto: as many as model=hf reads, and 64 for other models
 validation_file: null  # table to validate on; null: part of the training table is held out
 validation_fraction: 0.2  # held-out share, equal for every class, the same samples for every seed; of documents the end
 key: null  # column of whole numbers or text, no feature unless it is named as one, by which partition=label and dirichlet divide; null: the class

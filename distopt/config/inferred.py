@@ -26,7 +26,7 @@ def with_reader(overrides: Sequence[str], folder: str | None = None, name: str =
         return [*overrides]
     if "file" in base([each.input_line or "" for each in experiments], folder, name)[1].get("dataset", {"file": None}):
         return [*overrides]
-    from distopt.datasets.readers import holds_instructions, is_fallback, suiting
+    from distopt.datasets.readers import is_fallback, suiting
 
     tabular = any(f"dataset.{key}" in given for key in packaged("dataset/csv").keys() - packaged("dataset/text").keys())
     reader, model = suiting(path, given.get("dataset.label", "=null").partition("=")[2] != "null", tabular)
@@ -35,9 +35,6 @@ def with_reader(overrides: Sequence[str], folder: str | None = None, name: str =
     chosen = [f"dataset={reader}", *[f"model={model}"] * bool(unchosen)]
     if "model=gpt" not in overrides and "dataset.guessed" not in given and is_fallback(path, reader):
         chosen.append("dataset.guessed=true")
-    unset = not given.keys() & {"dataset.context", "dataset.text", "dataset.label"}
-    if unset and "model=hf" in (*chosen, *overrides) and holds_instructions(path, reader):
-        chosen.append("dataset.context=auto")
     return [*chosen, *overrides]
 
 

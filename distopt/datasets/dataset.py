@@ -41,6 +41,7 @@ class Dataset(NamedTuple):
     keys: np.ndarray | None = None  # whole numbers, one per training sample, by which shards may differ
     told: tuple[str, ...] = ()  # what was taken of a user's own file, in lines
     warnings: tuple[str, ...] = ()  # what looks wrong in it
+    faults: tuple[str, ...] = ()  # why the model is known to train wrongly on it
     content: str | None = None  # a hash of the samples, if no setting names a file that has them
     relative: bool = False  # whether scales or codes of classes depend on these samples, as in a user's own file
     teacher: Any = None  # who will say something of each sample, see `distopt.training.plan.teacher`

@@ -12,6 +12,7 @@ class Notes:
     def __init__(self) -> None:
         self.lines: list[str] = []
         self.warnings: list[str] = []
+        self.faults: list[str] = []  # see `distopt.training.checks.faults`
         self.detected: dict[str, Any] = {}  # how each file is written, by its key
 
     def describe(self, line: str) -> None:

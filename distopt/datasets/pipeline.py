@@ -43,6 +43,7 @@ def load_dataset(spec: DataSpec[Any], pretrained: Pretrained) -> Dataset | None:
     _warn_of_files(spec, pretrained, notes)
     if pretrained.source.setting:
         data = match_source(data, pretrained.source, notes)
+    data = data._replace(faults=tuple(notes.faults))
     return data._replace(told=tuple(notes.lines), warnings=tuple(notes.warnings), detected=notes.detected)
 
 

@@ -8,6 +8,7 @@ from distopt.datasets.spec import DataSpec
 from distopt.datasets.transforms.pictures import Processor
 from distopt.datasets.transforms.tokenizer import Tokenizer
 from distopt.errors import DataError
+from distopt.schema.dataset import BLOCK
 
 Preprocessor = Tokenizer | Processor
 
@@ -32,9 +33,9 @@ class Pretrained(NamedTuple):
     def adapt_spec(self, spec: DataSpec[Any]) -> DataSpec[Any]:
         """Return a spec with the tokenizer's context; raises DataError if the model cannot read such data."""
         if self.tokenizer and spec.context:
-            return spec._replace(context=self.tokenizer.length(spec.context))
+            return spec._replace(context=self.tokenizer.length(spec.context), is_context_auto=spec.context == "auto")
         if self.preprocessor and (self.tokenizer or spec.name != "images"):
             wanted = "a text or a table of texts" if self.tokenizer else "a folder of images by class"
             cause = f"{self.preprocessor.model} cannot read it"
             raise DataError(f"dataset={spec.name}: {cause}; give {wanted}, or choose another model")
-        return spec
+        return spec._replace(context=BLOCK) if spec.context == "auto" else spec

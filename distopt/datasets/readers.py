@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from distopt.datasets.cells import SAMPLED
-from distopt.datasets.language import documents, instructions
+from distopt.datasets.language import instructions
 from distopt.datasets.language.tokens import has_llmc_header
 from distopt.datasets.spec import InputFile, resolve_data
 from distopt.datasets.tabular import formats, ratings
@@ -58,18 +58,6 @@ def suiting(file: str, labelled: bool = False, tabular: bool = False) -> tuple[s
     fields = instructions.fields_of(frame, spec, ambiguous=False)
     classified = fields and (answer := frame.find(fields[-1])) in frame.table and has_classes(frame.table[answer])
     return spec.name, "hf" if fields and not classified else None
-
-
-def holds_instructions(file: str, reader: str) -> bool:
-    """Return whether `model=hf` reads a table as instruction records, unless settings say otherwise."""
-    if reader not in ("csv", *formats.TABLES):
-        return False
-    spec = resolve_data({"name": reader, "file": file})
-    try:
-        frame = documents.outline(spec.file, spec.options)
-    except DataError:  # its reader tells why
-        return False
-    return not is_labelled(frame, spec.options) and bool(instructions.fields_of(frame, spec))
 
 
 def is_fallback(file: str, reader: str) -> bool:

@@ -57,8 +57,6 @@ def check_settings(settings: Mapping[str, Any], *, tokenized: bool = False) -> l
     for key in keys:
         if key in settings or key in ("file", "factory"):
             problems += filter(None, [problem(f"dataset.{key}", settings.get(key), checks("dataset", name)[key])])
-    if not tokenized and settings.get("context") == "auto":
-        problems.append("dataset.context=auto: only model=hf has a context of its own; set a number of tokens")
     if tokenized:
         problems += _for_pretrained(settings, keys)
     elif settings.get("text") is not None:

@@ -90,6 +90,7 @@ _ARRAY = TEXT._replace(words="the name of an array")
 _COLUMN = Check("the name of a column", lambda v: TEXT.accepts(v) or whole().accepts(v))  # a name may be a number
 _FILE = TEXT._replace(words="the path of a file")
 _PLACE = _COLUMN._replace(words="the name or position of a column")
+BLOCK = 64  # tokens of dataset.context=auto, for a model without a context of its own
 COLUMNS = list_of(_COLUMN, "a list of different column names", different=True, least=1)
 _SIDE = whole(1, 4096)
 _AUTO_FLAG = Check("auto, true or false", lambda v: isinstance(v, bool) or v == "auto")

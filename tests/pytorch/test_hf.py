@@ -77,9 +77,9 @@ def test_a_classifier_learns_a_table_of_texts_and_is_exported_with_its_labels(fo
     words = ["dataset=csv", "dataset.file=mine.csv", "dataset.context=16", f"model.id={folders[family]}", "steps=45"]
     run = distopt.run([*SMALL, *words, *more])
     assert run.predict(["the class", "the the loop"]).tolist() == ["noun", "verb"]
-    with pytest.warns(UserWarning, match="1 texts are truncated"):
-        run.predict(["the class", "the " * 12])
     classify = transformers.pipeline("text-classification", str(run.export()))
+    longer = "the " * 12 + "loop"  # than any text of the run
+    assert classify(longer)[0]["score"] == pytest.approx(run.predict_proba(["the class", longer])[1].max(), abs=1e-4)
     for found, chances in zip(classify(texts[:4]), run.predict_proba(pd.read_csv("mine.csv")[:4]), strict=True):
         assert found == {"label": run.classes[chances.argmax()], "score": pytest.approx(chances.max(), abs=1e-4)}
 

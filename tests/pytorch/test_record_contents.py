@@ -121,8 +121,8 @@ def test_the_token_that_opens_the_next_turn_ends_an_answer():
     file = written([{"messages": said("q", "r", "s", "t")}] * 5)
     data = loaded(file, template)
     assert shown(data) == "<end>q[a]{r<end>}s[a]{t<end>}"
-    assert not data.warnings
-    assert "no token that ends a turn" in loaded(file, template.replace("<end>", "[u]")).warnings[0]
+    assert not data.warnings + data.faults
+    assert "no token that ends a turn" in loaded(file, template.replace("<end>", "[u]")).faults[0]
 
 
 def test_nan_is_a_missing_value():

@@ -19,9 +19,9 @@ from distopt.datasets.tabular.columns import kind, opened
 from distopt.datasets.tabular.frames import Frame, head, pieces
 from distopt.datasets.tabular.options import TableOptions, TableSpec
 from distopt.datasets.tabular.roles import documents_in, key_in
-from distopt.datasets.transforms.tokenizer import Tokenizer
+from distopt.datasets.transforms.tokenizer import PIECE, Tokenizer
 from distopt.errors import DataError, listed
-from distopt.schema.dataset import SCHEMES
+from distopt.schema.dataset import BLOCK, SCHEMES
 from distopt.system.files import digest
 
 FORM = "2"  # of the files that are made; another one makes them anew
@@ -46,6 +46,9 @@ def read(spec: TableSpec, tokenizer: Tokenizer | None, notes: Notes) -> RawSampl
     user_column = key_in(outlines[spec.file], spec) if SCHEMES[spec.partition].is_by_label else None
     hint = RECORDS_HINT if tokenizer else ""
     columns = {file: find_text_column(outlines[file], file, spec, [user_column], hint) for file in spec.files}
+    if tokenizer and spec.is_context_auto:
+        training = _read_stream(spec.file, spec.options, outlines[spec.file], columns[spec.file])
+        spec = spec._replace(context=min(spec.context, max(BLOCK, _count_longest(training, tokenizer))))
     if user_column:
         return user_documents.read(columns, spec, tokenizer, notes)
     if spec.key:
@@ -102,6 +105,20 @@ def _read_stream(file: InputFile, options: TableOptions, first: Frame, column: s
     written = joined(f"{FORM}\0{content}\0{column}{how}", parts, f"dataset.text={column}")
     number = sum(int(np.count_nonzero(chunk == SEPARATOR)) for _, chunk in chunks(written)) + bool(len(written))
     return text(written, file.path, f"{number:,} documents in the column {column}, ")._replace(has_documents=True)
+
+
+def _count_longest(stream: Stream, tokenizer: Tokenizer) -> int:
+    """Return the tokens of the document with the most bytes, or of its beginning if it is far longer than a block."""
+    start, longest = 0, (0, 0)  # the size of a document, and where it starts
+    for offset, chunk in chunks(stream.tokens):
+        ends = offset + np.flatnonzero(chunk == SEPARATOR)
+        if len(ends):
+            starts = np.array([start, *(ends[:-1] + 1)])
+            index = (ends - starts).argmax()
+            longest = max(longest, (int(ends[index] - starts[index]), int(starts[index])))
+            start = int(ends[-1]) + 1
+    size, start = max(longest, (len(stream.tokens) - start, start))
+    return len(tokenizer.start) + len(tokenizer.stream(stream.tokens[start : start + min(size, PIECE)]))
 
 
 def _schema(path: Path, form: str) -> Frame:

@@ -5,15 +5,15 @@ from distopt.datasets.encoding import Source
 from distopt.datasets.held_out import Split
 from distopt.datasets.labelled import label_samples
 from distopt.datasets.labels import RawLabels
-from distopt.datasets.language import documents
+from distopt.datasets.language import documents, lengths
 from distopt.datasets.notes import Notes
 from distopt.datasets.raw import RawSamples
 from distopt.datasets.tabular import ambiguities, doubts, frames, table_labels
 from distopt.datasets.tabular.options import TableSpec, inherit_reading
 from distopt.datasets.tabular.roles import key_in, labels_in
-from distopt.datasets.transforms.tokenizer import Tokenizer
+from distopt.datasets.transforms.tokenizer import Tokenizer, pad_rows
 from distopt.errors import listed
-from distopt.records import PADDING
+from distopt.system.files.untrusted import need
 
 
 def read(spec: TableSpec, tokenizer: Tokenizer, source: Source, notes: Notes) -> RawSamples:
@@ -28,21 +28,29 @@ def read(spec: TableSpec, tokenizer: Tokenizer, source: Source, notes: Notes) ->
     text_column = documents.find_text_column(training, spec.file, spec, besides=[*label_columns, key_column])
     ambiguities.require_clear_label(training, label_columns[0], spec, [text_column])
 
+    limit, truncated = lengths.find_limit(spec, tokenizer), 0
     tokens, y, keys = [], [], []
     for file, table in tables.items():
         frame, unlabelled = table_labels.drop_unlabelled(table, label_columns, file, spec)
         texts = frame.table[frame.column(text_column, "text", file.path)].astype(str).fillna("")
-        tokens.append(tokenizer.padded(texts.tolist(), spec.context))
+        rows, truncated_rows = tokenizer.encode_truncated(texts.tolist(), limit)
+        tokens.append(rows)
+        truncated += truncated_rows
         y.append(table_labels.labels_of(frame, training, label_columns, file, spec))
         keys.append(table_labels.keys_of(frame, key_column, file, spec.options))
         table_labels.warn_of_unlabelled(unlabelled, label_columns, file, spec, notes)
         notes.detected[file.key] = frame.detected
         notes.warn(*doubts.describe_inheritance(frame.inherited), about=f"dataset.{file.key}")
-    longest = max(int((part != PADDING).sum(axis=1).max(initial=1)) for part in tokens)
+    counts = [len(row) for rows in tokens for row in rows]
+    longest = lengths.choose_length(counts, spec)
+    with spec.file.reading():
+        need(8 * longest * len(counts), f"padding its texts to {longest:,} tokens")
 
-    description = f"{spec.file.path}: {len(tokens[0]):,} texts in the column {text_column}, of up to {longest} tokens"
-    if truncated := int((tokens[0][:, -1] != PADDING).sum()):
-        description += f"; {truncated:,} are truncated to dataset.context or fill it"
+    description = f"{spec.file.path}: {len(tokens[0]):,} texts in the column {text_column}"
+    description += f", of {sum(counts) / max(len(counts), 1):,.0f} tokens on average, padded to {longest:,}"
+    if truncated:
+        cause = "the model reads no more" if limit == tokenizer.context else f"dataset.context={limit}"
+        description += f"; {truncated:,} are truncated ({cause})"
     used = {text_column, *label_columns, key_column, *training.apart}
     if unused := [name for name in (*training.table, *training.unread) if name not in used]:
         description += f"; columns left out: {listed(unused)}"
@@ -51,7 +59,7 @@ def read(spec: TableSpec, tokenizer: Tokenizer, source: Source, notes: Notes) ->
 
     labels = RawLabels(y, spec.file.path, f"dataset.label=[{','.join(label_columns)}]", label_columns)
     labels = table_labels.settle_classes(labels, tables, spec, notes)
-    raw = label_samples([part[:, :longest] for part in tokens], labels, spec, notes, keys=keys)
+    raw = label_samples([pad_rows(rows, longest) for rows in tokens], labels, spec, notes, keys=keys)
 
     def assemble(split: Split) -> Dataset:
         data = raw.assemble(split).encoded(columns=[text_column])

@@ -13,7 +13,9 @@ from distopt.errors import DataError
 from distopt.records import PADDING
 
 PIECE, AT_ONCE = 1 << 16, 64  # bytes of a long text that are encoded as one, and pieces in one call
-LONGEST = 1024  # tokens of dataset.context=auto
+TEXTS_AT_ONCE = 4096
+LONGEST = 1024  # tokens of a block with dataset.context=auto
+UNLIMITED = 2**31 - 1  # tokens; a model without a limit declares a larger one than the tokenizers library takes
 
 
 class Tokenizer(NamedTuple):
@@ -31,7 +33,7 @@ class Tokenizer(NamedTuple):
     special: tuple[tuple[str, str], ...] = ()  # the text of each special token by its name, such as eos_token
 
     def length(self, given: int | str) -> int:
-        """Return the tokens that `dataset.context` stands for; raises DataError if the model cannot read them."""
+        """Return the tokens of a block for a `dataset.context`; raises DataError if the model cannot read them."""
         context = min(self.context, LONGEST) if isinstance(given, str) else given
         if context > self.context:
             raise DataError(f"dataset.context={context}: {self.model} reads at most {self.context} tokens; set that")
@@ -86,15 +88,14 @@ class Tokenizer(NamedTuple):
             block[size:] = tokens[first : first + width]
         return found
 
-    def padded(self, texts: Sequence[str], context: int) -> np.ndarray:
-        """Return texts as a classifier reads them: with special tokens, truncated, and filled up with `PADDING`."""
-        rows = np.full((len(texts), context), PADDING, np.int32)
-        for first in range(0, len(texts), PIECE):
-            found = _backend(self.tokenizer, context).encode_batch_fast(texts[first : first + PIECE])
-            for row, each in zip(rows[first:], found, strict=False):
-                tokens = each.ids[:context] or [self.end]
-                row[: len(tokens)] = tokens
-        return rows
+    def encode_truncated(self, texts: Sequence[str], context: int) -> tuple[list[np.ndarray], int]:
+        """Return the tokens of each text of a classifier, with special ones, and how many texts have lost some."""
+        rows, truncated = [], 0
+        for first in range(0, len(texts), TEXTS_AT_ONCE):
+            for each in _backend(self.tokenizer, context).encode_batch_fast(texts[first : first + TEXTS_AT_ONCE]):
+                rows.append(np.array(each.ids[:context] or [self.end], np.int32))
+                truncated += bool(each.overflowing)
+        return rows, truncated
 
     def stream(self, content: Rowed) -> np.ndarray:
         """Return the tokens of a text in UTF-8, with `end` and `start` for each separator of documents."""
@@ -107,6 +108,14 @@ class Tokenizer(NamedTuple):
                     joined += [self.end, *self.start, *self._unstarted(document)]
                 found.append(np.array(joined, dtype))
         return np.concatenate([np.empty(0, dtype), *found])
+
+
+def pad_rows(rows: Sequence[np.ndarray], length: int) -> np.ndarray:
+    """Return the tokens of texts as a classifier reads them, filled up with `PADDING`."""
+    padded = np.full((len(rows), length), PADDING, np.int32)
+    for target, row in zip(padded, rows, strict=True):
+        target[: len(row)] = row
+    return padded
 
 
 def _pieces(content: Rowed) -> Iterator[list[str]]:
@@ -135,5 +144,5 @@ def _backend(serialized: str, context: int | None) -> Any:
 
     backend = tokenizers.Tokenizer.from_str(serialized)
     if context:
-        backend.enable_truncation(context)
+        backend.enable_truncation(min(context, UNLIMITED))
     return backend

@@ -20,8 +20,11 @@ def describe(settings: loading.Settings, folder: Path) -> None:
     config = loading.config(settings)
     found = _of_text(settings, config.get_text_config()) if loading.vocabulary(config) else _of_images(settings, config)
     with torch.device("meta"):
-        parameters = transformers.AutoModel.from_config(config, trust_remote_code=False).num_parameters()
-    found |= {"parameters": parameters, "labels": _labels(config)}
+        model = transformers.AutoModel.from_config(config, trust_remote_code=False)
+    positions = getattr(getattr(model, "embeddings", None), "position_embeddings", None)
+    if "context" in found and isinstance(positions, torch.nn.Embedding) and positions.padding_idx is not None:
+        found["context"] = min(found["context"], positions.num_embeddings - positions.padding_idx - 1)  # as in RoBERTa
+    found |= {"parameters": model.num_parameters(), "labels": _labels(config)}
     (folder / RESULT).write_text(json.dumps(found), encoding="utf-8")
 
 

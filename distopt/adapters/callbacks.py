@@ -20,9 +20,9 @@ from distopt.tasks.torch_modules import EagerModule
 class EagerFunctions:
     """A module as pure functions. Its random numbers follow from the key; in evaluation, from the batch."""
 
-    def __init__(self, converted: Converted, module: EagerModule, threads: int) -> None:
+    def __init__(self, converted: Converted, module: EagerModule, threads: int, is_strict: bool) -> None:
         assert converted.load is not None, "`origin.task_of` builds the module in every process"
-        self._load = partial(converted.load, converted.frozen, threads)
+        self._load = partial(converted.load, converted.frozen, threads, is_strict=is_strict)
         self._executor = self._on_cpu = self._load()
         self._module = module
         self.running = module.running_statistics

@@ -12,6 +12,8 @@ from distopt.migrations.checkpoints import UPGRADED
 #: an array that only a holder of learnt state has, and the holder's field for what was stored in its place;
 #: these are a server's state or a commit, and the replica of a worker that is done
 HOLDERS = ((re.compile(r"(.+)/(?:heard|given)"), "rule"), (re.compile(r"(replicas/\d+)/statistics/.+"), "params"))
+#: an entry that a holder or a worker may lack, since less of a PyTorch module was known to be state
+ENTRY = re.compile(r".+/(latest|statistics|model)/[^/]+$")
 
 
 def add_learnt_state(arrays: Mapping[str, np.ndarray], needed: Mapping[str, Any]) -> Mapping[str, np.ndarray]:
@@ -29,7 +31,19 @@ def add_learnt_state(arrays: Mapping[str, np.ndarray], needed: Mapping[str, Any]
         for marker, field in HOLDERS:
             if name not in arrays and (match := marker.fullmatch(name)):
                 arrays = _insert_holder(arrays, needed, match[1], field)
-    return arrays
+    added = {
+        name: _make_entry(arrays, name, needed[name]) for name in needed.keys() - arrays.keys() if ENTRY.match(name)
+    }
+    return {**arrays, **added}
+
+
+def _make_entry(arrays: Mapping[str, np.ndarray], name: str, like: Any) -> np.ndarray:
+    """Return an entry that a holder lacks: as some worker has it, else as before training."""
+    key = name.rpartition("/")[2]
+    for stored, array in arrays.items():
+        if stored.endswith(f"/model/{key}") and array.shape in (like.shape, like.shape[1:]):
+            return np.broadcast_to(array, like.shape).astype(like.dtype)
+    return np.zeros(like.shape, like.dtype) if isinstance(like, jax.ShapeDtypeStruct) else np.array(like)
 
 
 def _insert_holder(

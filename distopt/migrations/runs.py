@@ -27,6 +27,11 @@ def lacks_weight_hashes(config: Mapping[str, Any]) -> bool:
     return is_older(config, than="0.5")
 
 
+def lacks_late_changes(config: Mapping[str, Any]) -> bool:
+    """Return whether a run's eager module has only the parameters and the state that its first three steps showed."""
+    return "release" in config and is_older(config, than="0.12")
+
+
 def lacks_expressions(config: Mapping[str, Any]) -> bool:
     """Return whether a run's configuration does not say which of its settings came from the environment."""
     return is_older(config, than="0.6")

@@ -60,7 +60,7 @@ def _generator(it: Any) -> Generator | None:
     if it is random or type(it) is random.Random:
         return Generator(it.getstate, it.setstate, it.seed)
     if it is np.random or type(it) is np.random.RandomState:
-        return Generator(it.get_state, it.set_state, it.seed)
+        return Generator(it.get_state, partial(_set_numpy_state, it), it.seed)
     if type(it) is np.random.Generator:
         bits = it.bit_generator
         put = partial(setattr, bits, "state")
@@ -68,6 +68,12 @@ def _generator(it: Any) -> Generator | None:
     if (torch := sys.modules.get("torch")) and type(it) is torch.Generator:
         return Generator(it.get_state, it.set_state, it.manual_seed)
     return None
+
+
+def _set_numpy_state(generator: Any, state: Any) -> None:
+    if isinstance(state, tuple):  # NumPy reads a list five times as fast as its own array
+        state = (state[0], state[1].tolist(), *state[2:])
+    generator.set_state(state)
 
 
 def _parts(it: Any) -> list[Any]:

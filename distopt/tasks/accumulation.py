@@ -34,7 +34,8 @@ def value_and_grad(task: Task, micro: int | None) -> Callable[[Params, ModelStat
     def total(params: Params, state: ModelState, batch: Batch, key: jax.Array) -> tuple[jax.Array, Any]:
         outputs, state = task.forward(params, state, batch, key)
         sums = task.measure(outputs, batch)
-        return sums[task.objective][0], (state, sums)
+        value, weight = sums[task.objective]
+        return value + weight * state[task.auxiliary] if task.auxiliary else value, (state, sums)
 
     def accumulated(params: Params, state: ModelState, batch: Batch, key: jax.Array) -> Any:
         def add(before: tuple[Params, Sums, ModelState], part: tuple[Batch, jax.Array]) -> tuple[Any, None]:

@@ -56,7 +56,8 @@ class Converted:
         loaded: checksums of the arrays that do not depend on the seed, of a user's module. These stay there too.
         rebuild: builds that module again, and returns the checksums of all its arrays.
         load: from frozen arrays, a number of threads and perhaps a `Placement` to the `Executor` of an eager module. It
-            stays there too, and raises ValueError if the module fails its check on that device.
+            stays there too, and raises ValueError if the module fails its check on that device. With the keyword
+            `is_strict=False`, the executor accepts faults.
     """
 
     module: ExportedModule | EagerModule

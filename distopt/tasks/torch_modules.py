@@ -71,6 +71,8 @@ class TorchModule:
     notes: Mapping[str, str] = field(default_factory=dict)  # of its task
     warnings: Sequence[str] = ()
     faults: Sequence[str] = ()
+    synchronized_layers: Sequence[str] = ()  # that would share their statistics with other workers under DDP
+    has_router_loss: bool = False  # its outputs have one more class, whose entries are a term of the objective
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -90,12 +92,13 @@ class EagerModule(TorchModule):
     output_shape: Sequence[int]  # for the trial's batch
     layout: Sequence[Parameter]
     running_statistics: Sequence[str]  # names of state
-    learnt_state: Sequence[str]  # the other state that trial steps have changed, if evaluation reads it
+    learnt_state: Sequence[str]  # the other state, unless nothing suggests that training changes it
     eval_flops: int  # of one sample
     train_flops: int
     is_random_in_eval: bool
     eval_activation: str  # `softmax` or `sigmoid` if that is its last operation, else empty
     train_activation: str
+    idle_params: Sequence[str] = ()  # trained parameters that are known to lack a gradient in some steps
 
 
 def dump_module(module: TorchModule) -> str:

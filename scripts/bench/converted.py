@@ -74,7 +74,7 @@ def _theirs(name: str, experiment: Any) -> Callable[[], None]:
         module = loading.model(hub.pinned(experiment.config["model"]), data.classes, data.kind).module
         module.set_attn_implementation("sdpa")  # the default of transformers
         x, y = x[:, :-1].long(), x[:, 1:]
-        forward = lambda: loading.call(module.config, data.kind)(module, x)  # noqa: E731
+        forward = lambda: loading.call(module.config, data.kind)(module, x).logits  # noqa: E731
     else:
         module, y = torch_models.mlp(784, 10) if name == "mlp" else torch_models.cnn(10), labels[0]
         forward = lambda: module(x.flatten(1) if name == "mlp" else x[:, None])  # noqa: E731

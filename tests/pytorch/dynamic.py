@@ -132,8 +132,6 @@ class Odd(Plain):
         if self.how == "cached_weights" and not self.training:
             self.first = self[0].weight.sum() if self.first is None else self.first
             x = x * self.first
-        if self.how == "clamping":
-            self[0].weight.data.clamp_(-1, 1)
         if self.how == "unseeded":
             x = x * np.random.default_rng().random()
         if self.how == "late_write" and len(x) == 5:

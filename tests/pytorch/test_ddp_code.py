@@ -8,6 +8,7 @@ from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.training.building import build
 from distopt.training.checks import probes
+from distopt.training.checks.warnings import warnings_of
 
 SCRIPT = Path(__file__).with_name("ddp_script.py")
 LOSS = f"model.loss={SCRIPT}:loss"
@@ -47,8 +48,13 @@ def test_a_module_whose_validation_step_needs_a_process_group_still_trains():
 
 
 @pytest.mark.parametrize("overrides", ["", f"{LOSS} {EAGER}"], ids=["converted", "eager with a loss"])
-def test_sync_batch_norm_warns_once(overrides):
-    assert sum("SyncBatchNorm (1) is not synchronized" in each for each in list_warnings("normalized", overrides)) == 1
+def test_sync_batch_norm_is_refused_with_several_workers(overrides):
+    with pytest.raises(ConfigError, match=r"SyncBatchNorm \(1\) is not synchronized.*conversion_check=warn"):
+        list_warnings("normalized", overrides)
+    alone = build(
+        validate(compose(f"launcher=sim workers=1 model={SCRIPT}:normalized dataset={SCRIPT}:data {overrides}"))
+    )
+    assert "SyncBatchNorm" not in str(warnings_of(alone))
 
 
 def test_batch_norm_warns_only_of_the_unused_loss():

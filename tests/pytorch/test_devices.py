@@ -80,6 +80,8 @@ class Bag(nn.Module):
             hidden = hidden + 0.1
         with torch.autocast("cpu", enabled=self.fault == "autocast"):  # which rounds on one side of the check only
             logits = self.head(hidden)
+        if self.fault == "float16" and not hidden.is_cpu:
+            logits = logits.half().float()
         if self.fault == "overflow" and not hidden.is_cpu:
             logits = logits * torch.nan
         if self.fault == "stale" and not hidden.is_cpu:  # one layer keeps its first weights
@@ -197,6 +199,7 @@ def lose_writes(monkeypatch):
     [
         ("model.fault=overflow", "outputs in train mode are not finite"),
         ("model.fault=stale", "do not follow a change of the parameters"),
+        ("model.fault=float16", "no loss scaling"),
         ("", "do not follow a change of the parameters"),
     ],
 )

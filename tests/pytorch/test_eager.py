@@ -195,17 +195,9 @@ def test_state_that_workers_would_share_or_lose_is_refused(how, told):
         build_experiment("Odd", f"model.how={how}")
 
 
-@pytest.mark.parametrize(
-    ("model", "overrides", "told"),
-    [
-        ("Odd", "model.how=clamping", "changes the parameter 0.weight (line"),
-        ("Odd", "model.how=unseeded", "no seed reaches"),
-        ("Counting", "optimizer=dpsgd", "updates its own center, scale, steps, but evaluations"),
-    ],
-)
-def test_what_differs_from_a_script_warns(model, overrides, told):
-    (warning,) = build_experiment(model, f"{overrides} {EAGER}").problem.model.warnings
-    assert told in warning
+def test_a_generator_without_a_seed_warns():
+    (warning,) = build_experiment("Odd", f"model.how=unseeded {EAGER}").problem.model.warnings
+    assert "no seed reaches" in warning
 
 
 def test_a_cache_does_not_pass_from_one_call_to_the_next():

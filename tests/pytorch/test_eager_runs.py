@@ -105,7 +105,8 @@ def test_an_error_comes_with_its_traceback_and_the_run_resumes(launcher, tmp_pat
 
 def test_ctrl_c_within_the_module_interrupts_the_run(tmp_path, monkeypatch):
     def interrupt(path):
-        raise KeyboardInterrupt
+        if (tmp_path / "run").exists():  # not yet in the rehearsal
+            raise KeyboardInterrupt
 
     monkeypatch.setattr(dynamic, "exists", interrupt)
     with pytest.raises(KeyboardInterrupt):

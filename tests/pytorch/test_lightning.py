@@ -133,8 +133,9 @@ class Hooked:
 
 
 def test_hooks_that_are_never_called_and_counters_that_stay_zero_are_named():
-    ignored, counters = lightning.list_warnings(Hooked, lightning.Steps(validates=True), "instead")
+    (counters,) = lightning.list_faults(Hooked, lightning.Steps(validates=True))
+    (ignored,) = lightning.list_warnings(Hooked, lightning.Steps(validates=True), "instead")
     assert ignored == "Hooked: the run ignores its on_train_epoch_start, configure_optimizers, test_step; instead"
-    assert counters.startswith("Hooked: reads current_epoch, index, which")
+    assert counters.startswith("it reads current_epoch, index, which")
     (ignored,) = lightning.list_warnings(Hooked, dynamic.cross_entropy, "instead")
     assert "training_step, validation_step, predict_step" in ignored

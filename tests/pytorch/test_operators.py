@@ -103,6 +103,7 @@ KINDS = {
         lambda x: x.masked_scatter(x > 0, x) + torch.bucketize(x, torch.arange(3.0)) + x.cummax(2)[0],
         lambda x: x.median(1)[0] + x.median() + torch.std_mean(x, 1)[0] + x.logcumsumexp(1)[:, 2],
         lambda x: x[:, :, *torch.triu_indices(4, 5, 1)],
+        lambda x: x * (x.detach().round().histc(6, -1, 2) + x.detach().histc(6)) / 100,
     ],
     "algebra": lambda: [
         Calling(nn.Bilinear(6, 3, 2), lambda layer, x: layer(x, x[..., :3])),

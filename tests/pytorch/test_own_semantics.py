@@ -1,5 +1,7 @@
 """A module trains as it would in its own framework, or the run says why not."""
 
+from contextlib import nullcontext
+
 import jax
 import numpy as np
 import pytest
@@ -42,8 +44,8 @@ class Tuned(nn.Module):
         return values.get(self.returns)
 
 
-def build_tuned(overrides):
-    return build(validate(compose(f"launcher=sim model={__name__}:Tuned dataset={__name__}:data {overrides}")))
+def build_tuned(overrides, model="Tuned"):
+    return build(validate(compose(f"launcher=sim model={__name__}:{model} dataset={__name__}:data {overrides}")))
 
 
 def compare_with_pytorch(experiment, key):
@@ -70,9 +72,38 @@ def test_a_returned_metric_is_no_loss(returns, ratio):
 
 
 @pytest.mark.parametrize(("dtype", "execution"), [("float16", "eager"), ("float16", "auto"), ("bfloat16", "eager")])
-def test_float16_warns_that_there_is_no_loss_scaling(dtype, execution):
-    warnings = build_tuned(f"adapter.execution={execution} model.dtype={dtype}").problem.model.warnings
-    assert any("no loss scaling" in text and "bfloat16" in text for text in warnings) == (dtype == "float16")
+def test_float16_is_refused_for_lack_of_loss_scaling(dtype, execution):
+    with pytest.raises(ConfigError, match=r"no loss scaling.*bfloat16") if dtype == "float16" else nullcontext():
+        build_tuned(f"adapter.execution={execution} model.dtype={dtype}")
+
+
+class Scheduled(Tuned):
+    global_step = 0
+
+    def training_step(self, batch, batch_idx):
+        return functional.cross_entropy(self(batch[0]), batch[1]) * min(1, (1 + self.global_step) / 10)
+
+
+def test_a_counter_of_lightnings_trainer_is_refused():
+    with pytest.raises(ConfigError, match=r"reads global_step.*conversion_check=warn"):
+        build_tuned("adapter.execution=eager", "Scheduled")
+
+
+class Counting(Tuned):
+    def __init__(self):
+        super().__init__()
+        self.steps = 0
+
+    def training_step(self, batch, batch_idx):
+        self.steps += self.training
+        return functional.cross_entropy(self(batch[0]), batch[1]) * min(1, (1 + self.steps) / 10)
+
+
+def test_a_count_that_a_training_step_keeps_advances():
+    experiment = build_tuned("", "Counting")
+    params, state, _ = draw_initial_values(experiment)
+    batch = tuple(np.asarray(field[:16]) for field in experiment.problem.dataset.train)
+    assert experiment.problem.model.forward(params, state, batch, jax.random.key(0))[1]["steps"] == 1
 
 
 class Batches:

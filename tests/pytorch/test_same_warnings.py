@@ -20,16 +20,14 @@ EXPECTED = {
     f"{DOUBTFUL}:Scaling model.how=dict": f"{UNTRAINED}self.gains of shape (6,);",
     f"{DOUBTFUL}:Scaling model.how=attribute": f"{UNTRAINED}self.gain of shape (6,);",
     f"{DOUBTFUL}:Scaling model.how=buffer": f"{UNTRAINED}self.gain of shape (6,);",
-    f"{DOUBTFUL}:Scaling model.how=closure": f"{UNTRAINED}one of shape (6,);",
+    f"{DOUBTFUL}:Scaling model.how=closure": f"{UNTRAINED}gain of shape (6,);",
     f"{DOUBTFUL}:Scaling model.how=alias": None,
     f"{DOUBTFUL}:Scaling model.how=constant": None,
     f"{DOUBTFUL}:Plain model.loss={doubtful.__name__}:with_criterion": f"{UNTRAINED}CRITERION of shape (3, 3),",
     f"{DOUBTFUL}:Plain model.loss={doubtful.__name__}:weighted micro_batch_size=2": "changes its training",
     f"{DOUBTFUL}:Clamping": probes.NORMALIZED,
     f"{DOUBTFUL}:Mixing": probes.MIXES,
-    f"{DOUBTFUL}:Balancing": "its output [1] is not added",
     f"{DOUBTFUL}:Hooking": None,
-    f"{DOUBTFUL}:synchronized": "is not synchronized",
 }
 CLASSES = [name for name, each in vars(dynamic).items() if inspect.isclass(each) and issubclass(each, nn.Module)]
 
@@ -63,7 +61,7 @@ def test_the_law_holds_for_all_other_modules_that_both_accept():
     ("request_", "warns"),
     [
         (f"{DOUBTFUL}:Scaling model.how=new", True),
-        (f"{DOUBTFUL}:Late", True),
+        (f"{DOUBTFUL}:Late", False),
         (f"{DOUBTFUL}:Scaling model.how=initial_state", False),
         (f"{DOUBTFUL}:Plain model.loss={dynamic.__name__}:penalized", False),
     ],
@@ -71,6 +69,15 @@ def test_the_law_holds_for_all_other_modules_that_both_accept():
 )
 def test_of_the_tensors_that_a_pass_makes_only_parameters_are_meant_to_train(request_, warns):
     assert any(UNTRAINED in warning for warning in list_warnings(request_, "eager")) == warns
+
+
+@pytest.mark.parametrize("execution", ["eager", "converted"])
+@pytest.mark.parametrize(
+    ("model", "told"), [("Balancing", r"its output \[1\] is not added"), ("synchronized", "is not synchronized")]
+)
+def test_both_executions_refuse_alike(model, told, execution):
+    with pytest.raises(ConfigError, match=f"{told}.*conversion_check=warn"):
+        list_warnings(f"{DOUBTFUL}:{model}", execution)
 
 
 def test_the_warning_survives_a_fallback():

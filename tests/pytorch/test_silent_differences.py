@@ -1,9 +1,10 @@
-"""What PyTorch would train or refuse, and a run would silently leave out, gets a warning."""
+"""What PyTorch would train or refuse, and a run would silently leave out, is named."""
 
 import numpy as np
 import pytest
 
 from distopt.config import compose, validate
+from distopt.errors import ConfigError
 from distopt.training.building import build
 from distopt.training.checks import probes
 
@@ -23,14 +24,14 @@ class Flax(flax.linen.Module):
     def __call__(self, x):
         return self.param("table", flax.linen.initializers.normal(), (self.rows, 51))[x]
 class Balanced(Torch):
+    def __init__(self, is_measure=False):
+        super().__init__()
+        self.is_measure = is_measure
     def forward(self, x):
         logits = super().forward(x)
-        return logits, logits.square().mean()
+        size = (logits.detach() if self.is_measure else logits).square().mean()
+        return (logits, size) if self.training else logits
 """
-MIXTRAL = (
-    "model=transformers:MixtralForCausalLM model.hidden_size=8 model.intermediate_size=8 model.num_hidden_layers=1 "
-    "model.num_attention_heads=2 model.num_key_value_heads=2 model.num_local_experts=4 adapter.execution=eager"
-)
 
 
 @pytest.fixture
@@ -48,11 +49,7 @@ def test_a_rare_token_beyond_the_embedding(join_warnings, model):
     assert "out of" not in join_warnings(f"model=./net.py:{model}")
 
 
-def test_a_second_loss_among_the_outputs(join_warnings):
-    assert "its output [1] is not added" in join_warnings("model=./net.py:Balanced")
-
-
-@pytest.mark.parametrize("is_returned", [True, False])
-def test_the_load_balancing_loss_of_a_router(join_warnings, is_returned):
-    pytest.importorskip("transformers")
-    assert ("aux_loss" in join_warnings(f"{MIXTRAL} model.output_router_logits={is_returned}")) == is_returned
+def test_a_second_loss_among_the_outputs_of_training_is_refused(join_warnings):
+    with pytest.raises(ConfigError, match=r"its output \[1\] is not added"):
+        join_warnings("model=./net.py:Balanced adapter.execution=eager")
+    assert "not added" not in join_warnings("model=./net.py:Balanced model.is_measure=true adapter.execution=eager")

@@ -14,6 +14,8 @@ SHARED = {
     "differences": [],
     "notes": {"input": "x"},
     "warnings": ["doubt"],
+    "faults": [],
+    "synchronized_layers": ["norm"],
 }
 EXPORTED = records.ExportedModule(
     **SHARED,
@@ -34,6 +36,7 @@ EAGER = records.EagerModule(
     is_random_in_eval=False,
     eval_activation="softmax",
     train_activation="",
+    idle_params=["w"],
 )
 
 

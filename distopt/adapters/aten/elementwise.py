@@ -111,6 +111,14 @@ def _topk(x: Any, k: int, dim: int = -1, largest: bool = True, sorted: bool = Tr
     return tuple(jax.lax.slice_in_dim(each, 0, k, axis=dim % x.ndim) for each in _sort(x, dim, largest))
 
 
+def _histc(x: Any, bins: int = 100, min: float = 0, max: float = 0) -> Any:
+    x = jax.lax.stop_gradient(x).ravel()
+    low, high = (x.min(), x.max()) if min == max else (min, max)
+    low, high = jnp.where(low == high, low - 1, low), jnp.where(low == high, high + 1, high)
+    places = jnp.minimum(((x - low) * bins / (high - low)).astype(jnp.int32), bins - 1)
+    return jnp.zeros(bins, x.dtype).at[places].add(((low <= x) & (x <= high)).astype(x.dtype))
+
+
 def _kthvalue(x: Any, k: int, dim: int = -1, keepdim: bool = False) -> tuple[Any, ...]:
     return tuple(jax.lax.index_in_dim(each, k - 1, dim % x.ndim, keepdim) for each in _sort(x, dim))
 
@@ -180,6 +188,7 @@ OPERATORS: dict[str, Function] = {
     "logcumsumexp": lambda x, dim: jax.lax.cumlogsumexp(x, dim % x.ndim),
     "_cdist_forward": _cdist,
     "kthvalue": _kthvalue,
+    "histc": _histc,
     "median": lambda x: _kthvalue(jnp.ravel(x), (x.size + 1) // 2)[0],
     "median.dim": lambda x, dim, keepdim=False: _kthvalue(x, (x.shape[dim] + 1) // 2, dim, keepdim),
     "sort": _sort,

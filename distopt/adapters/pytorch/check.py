@@ -60,7 +60,7 @@ class Check:
         written = [name for each in self._references.values() for name in each.written]
         written += [name for name, parameter in params.items() if side_effects.checksum(parameter) != checksums[name]]
         effects = chain(
-            (f"its forward pass changes the parameter {name}" for name in written),
+            (f"its forward pass {'changes' if name in params else 'builds'} the parameter {name}" for name in written),
             (
                 side_effects.find_obstacle(wrapped, self._x, training=mode == "train")
                 for mode in sorted(self._suspect_modes)

@@ -72,11 +72,14 @@ def _draws(name: str) -> bool:
     return is_declared or name.startswith(("gumbel_softmax", "fractional_max_pool"))
 
 
-def move_checked(executor: Executor, placement: Placement, initial: Inputs, modes: Sequence[Mode]) -> list[str]:
+def move_checked(
+    executor: Executor, placement: Placement, initial: Inputs, modes: Sequence[Mode], *, accepts_faults: bool
+) -> list[str]:
     """Move an executor from the CPU to a device, and return warnings.
 
     Raises:
-        ValueError: it fails there, computes a value that is not finite, or misses a change of the parameters.
+        ValueError: it fails there, computes a value that is not finite, misses a change of the parameters, or has
+            a fault that is not accepted.
     """
     rng = np.random.default_rng(0)
     scaled = {
@@ -97,6 +100,8 @@ def move_checked(executor: Executor, placement: Placement, initial: Inputs, mode
             _compute_result(executor, "train", initial)
     except Exception as error:  # the module and the device may fail in any way
         raise ValueError(f"it fails ({reason(error)}){plugins.line_of(error)}") from None
+    if watch.faults and not accepts_faults:
+        raise ValueError(f"{watch.faults[0]}, or accept that with conversion_check=warn")
     differences: dict[str, float] = {}
     for mode in modes:
         for result, reference in zip(computed[mode], expected[mode], strict=True):
@@ -106,13 +111,13 @@ def move_checked(executor: Executor, placement: Placement, initial: Inputs, mode
         if _misses_change(computed[mode], expected[mode]):
             raise ValueError(f"its results in {mode} mode do not follow a change of the parameters")
     if not differences:
-        return watch.warnings
+        return watch.faults
     subject = max(differences, key=differences.__getitem__)
     warning = (
         f"its {subject} differ from the CPU's by {differences[subject]:.1%}. Rounding causes a few percent in deep "
         "networks; if in doubt, compare a short run with adapter.device=cpu"
     )
-    return [*watch.warnings, warning]
+    return [*watch.faults, warning]
 
 
 def _measure_differences(mode: Mode, result: Result, reference: Result) -> dict[str, float]:

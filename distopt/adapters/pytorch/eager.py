@@ -11,7 +11,7 @@ from torch.utils._python_dispatch import TorchDispatchMode
 
 from distopt import plugins
 from distopt.adapters.aten.evaluation import Point, Result
-from distopt.adapters.pytorch.modules import Wrapped, to_numpy
+from distopt.adapters.pytorch.modules import Wrapped, read_mark, to_numpy
 from distopt.plugins.process_group import refuse_process_group
 from distopt.system.files.untrusted import reason
 from distopt.system.torch_devices import keep_on_cpu
@@ -44,7 +44,7 @@ class Reference(NamedTuple):
 
     result: Result
     custom: list[str]
-    written: list[str]  # those of the point's parameters that the forward pass has changed
+    written: list[str]  # the parameters that the forward pass has written to, even if it has left their values
 
 
 class OperatorMode(TorchDispatchMode):
@@ -84,7 +84,9 @@ def reference(wrapped: Wrapped, point: Point, *, training: bool) -> Reference:
     """
     params = {name: each for name, each in wrapped.module.named_parameters() if each.requires_grad}
     with _running(wrapped, point.params, training), torch.set_grad_enabled(training):
+        marks = {name: read_mark(each) for name, each in wrapped.module.named_parameters()}
         y = _forward(wrapped, point.x)
+        assigned = [name for name, each in wrapped.module.named_parameters() if read_mark(each) != marks.get(name)]
         if training and y.requires_grad:
             wrapped.zero_grad()
             with keep_on_cpu():
@@ -94,14 +96,18 @@ def reference(wrapped: Wrapped, point: Point, *, training: bool) -> Reference:
         wrapped.zero_grad()
         buffers = {name: to_numpy(each) for name, each in wrapped.module.named_buffers()}
         written = [name for name, array in point.params.items() if not np.array_equal(to_numpy(params[name]), array)]
-        return Reference(Result(to_numpy(y), gradients, buffers), _custom(y.grad_fn), written)
+        return Reference(Result(to_numpy(y), gradients, buffers), _custom(y.grad_fn), written + assigned)
 
 
 def list_leaves(wrapped: Wrapped, x: Any) -> list[torch.Tensor]:
     """Return the leaves of the autograd graph of a pass in training mode: the tensors that would get a gradient."""
     with _running(wrapped, {}, training=True), torch.enable_grad():
-        last = wrapped(jax.tree.map(torch.clone, x)).grad_fn
-    return [node.variable for node in _collect_nodes(last) if hasattr(node, "variable")]
+        return collect_leaves(wrapped(jax.tree.map(torch.clone, x)))
+
+
+def collect_leaves(outputs: torch.Tensor) -> list[torch.Tensor]:
+    """Return the tensors that a backward pass from some outputs would give a gradient."""
+    return [node.variable for node in _collect_nodes(outputs.grad_fn) if hasattr(node, "variable")]
 
 
 def _collect_nodes(last: Any) -> set[Any]:

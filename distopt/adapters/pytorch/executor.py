@@ -1,7 +1,8 @@
 """Runs a module in eager PyTorch as a pure function of parameters, state, batch and seed.
 
 All workers of a process take turns with one module. Each call finds it as it was built, with that worker's arrays in
-it and with freshly seeded generators, so nothing passes from one call to the next.
+it and with freshly seeded generators, so nothing passes from one call to the next. Each training step is observed,
+and a `Guard` judges what it has changed besides the state.
 """
 
 import sys
@@ -18,10 +19,15 @@ import torch
 
 from distopt.adapters.pytorch import devices, side_effects
 from distopt.adapters.pytorch.eager import EXPECTED, OperatorMode
+from distopt.adapters.pytorch.guard import FLAGS, Expectations, Guard, LostChangeError
 from distopt.adapters.pytorch.modules import Wrapped, held, to_numpy
-from distopt.adapters.pytorch.variables import Snapshot, list_variables
+from distopt.adapters.pytorch.observer import Observer
+from distopt.adapters.pytorch.variables import list_variables
+from distopt.rules.unused import USED_ZERO
 from distopt.system import randomness
+from distopt.system.terminal import say
 from distopt.tasks.converted import Arrays, Inputs, Mode, Placement
+from distopt.tasks.parameter_writes import list_writes
 
 FORWARD, BACKWARD = 0, 1  # random streams of a step
 DROPOUT = ("native_dropout", "bernoulli_", "bernoulli")
@@ -55,7 +61,7 @@ class Executor:
     Args:
         wrapped: the module.
         example: a batch, for the types of its fields.
-        state: the buffers and attributes that each worker has for itself.
+        state: the buffers and attributes that each worker has for itself, `FLAGS`, and pending writes to parameters.
         frozen: values for other parameters and buffers.
         threads: of PyTorch's operators. Their number changes the rounding, so it does not follow the machine.
     """
@@ -63,7 +69,11 @@ class Executor:
     def __init__(self, wrapped: Wrapped, example: Any, state: Sequence[str], frozen: Arrays, threads: int = 1) -> None:
         self._wrapped, self._threads = wrapped, threads
         self._dtypes = jax.tree.map(lambda field: field.dtype, example)
-        self._variables, self._state = list_variables(wrapped.module), state
+        self._variables, self._writes = list_variables(wrapped.module), list_writes(dict.fromkeys(state))
+        self._state = [name for name in state if name != FLAGS and name not in self._writes]
+        self._frozen, self._switches = frozen, _list_switches(wrapped)
+        self._guard: Guard | None = None
+        self._outputs: torch.Tensor | None = None  # of the step that the guard is judging, until the module runs again
         for name, array in frozen.items():
             if not np.array_equal(to_numpy(self._variables[name].value), array):  # else 64 bits stay
                 self._variables[name].write(array)
@@ -78,12 +88,16 @@ class Executor:
     def _remember_module(self, frozen: Collection[str]) -> None:
         tensors = held(self._wrapped.module)
         self._constants = {name: (tensor, tensor._version) for name, tensor in tensors.items() if name in frozen}
-        self._snapshot = Snapshot(self._wrapped.module)
+        self._observer = Observer(self._wrapped.module)
+
+    def guard_steps(self, expected: Expectations, *, is_strict: bool) -> None:
+        """From now on, let a step whose change the run would lose raise ValueError, or else warn of the first one."""
+        self._guard, self._is_strict = Guard(self._variables, self._frozen, expected, self._replay), is_strict
 
     def move(self, placement: Placement) -> None:
         """Move the module from the CPU to a device, where its frozen weights then stay."""
-        self._snapshot.restore()
-        del self._snapshot  # its references would hinder the move
+        self._observer.restore()
+        del self._observer  # its references would hinder the move
         self._wrapped.device, self.precision = devices.open_device(placement.device), placement.precision
         with self._turn:
             devices.move_module(self._wrapped.module, self._wrapped.device)
@@ -95,15 +109,22 @@ class Executor:
         with self._turn:
             self._wait_for_backward()
             began = time.perf_counter()
-            outputs = self._run(mode, inputs)
-            after = {name: self._read_state(name, inputs.state[name]) for name in self._state}
+            self._outputs = self._run(mode, inputs)
+            after = self._read_state(inputs)
+            if self._guard and mode == "train":
+                self._verify_step(self._guard, inputs, after)
+            outputs = self._run(mode, inputs) if self._outputs is None else self._outputs
+            self._outputs = None
             self._tickets = self._tickets % (2**31 - 1) + 1
             if keep:
                 self._pending = _Graph(self._tickets, outputs, time.perf_counter() - began)
             return to_numpy(outputs.detach()), after, self._tickets
 
     def backward(self, ticket: Any, inputs: Inputs, cotangent: np.ndarray) -> dict[str, Any]:
-        """Return the gradients, 0 for unused parameters. If another call came between, the forward pass is repeated."""
+        """Return the gradients, which are 0 only for unused parameters; see `distopt.rules.unused`.
+
+        If another call came between, the forward pass is repeated.
+        """
         with self._turn:
             if self._pending and self._pending.ticket == ticket:
                 outputs, self._pending = self._pending.outputs, None
@@ -117,9 +138,18 @@ class Executor:
             gradients = {}
             for name in inputs.params:
                 parameter = self._variables[name].value
-                gradients[name] = 0.0 if parameter.grad is None else parameter.grad.to_dense().numpy(force=True)
+                gradients[name] = 0.0 if parameter.grad is None else _read_gradient(parameter.grad)
                 parameter.grad = None
             return gradients
+
+    def _verify_step(self, guard: Guard, inputs: Inputs, after: Arrays) -> None:
+        try:
+            guard.verify_step(self._observer.find_changes(), inputs, after)
+        except LostChangeError as error:
+            if self._is_strict:
+                raise ValueError(f"{error}, or accept that with conversion_check=warn") from None
+            say(f"warning: {error}", file=sys.stderr, flush=True)
+            self._guard = None
 
     def _wait_for_backward(self) -> None:
         """Let another thread finish its step, but wait no longer than it would take to repeat its forward pass."""
@@ -128,18 +158,47 @@ class Executor:
         self._pending = None
 
     def _run(self, mode: Mode, inputs: Inputs) -> torch.Tensor:
-        self._snapshot.restore()
-        for name, array in (*inputs.state.items(), *inputs.params.items()):
-            self._variables[name].write(array)
+        self._observer.restore()
+        for name in self._state:
+            self._variables[name].write(inputs.state[name])
+        pending = {parameter: inputs.state[name] for name, parameter in self._writes.items() if mode == "train"}
+        for name, array in inputs.params.items():
+            self._variables[name].write(array + pending[name] if name in pending else array)
+        if FLAGS in inputs.state:
+            for name, flag in zip(sorted(inputs.params), inputs.state[FLAGS].tolist(), strict=True):
+                self._variables[name].value.requires_grad_(flag)
+        if self._guard and mode == "train":
+            self._observer.mark()
+        return self._call(mode, inputs)
+
+    def _replay(self, first: tuple[Mode, Inputs], *later: tuple[Mode, Inputs]) -> np.ndarray | None:
+        """See `guard.Replay`."""
+        self._outputs = None  # so that only one autograd graph takes memory
+        try:
+            outputs = self._run(*first).detach()
+            for mode, inputs in later:
+                outputs = self._call(mode, inputs).detach()
+        except Exception:  # the module may fail in any way, on a made-up batch or for lack of an attribute
+            return None
+        return to_numpy(outputs)
+
+    def _call(self, mode: Mode, inputs: Inputs) -> torch.Tensor:
         to_tensor = partial(torch.tensor, device=self._wrapped.device)
         batch = jax.tree.map(lambda field, dtype: to_tensor(field, dtype=dtype), inputs.x, self._dtypes)
         with self._isolated(inputs.seed, FORWARD), torch.set_grad_enabled(mode != "eval"):
-            self._wrapped.train(mode != "eval")
+            self._set_training(mode != "eval")
             with _Statistics() if mode == "statistics" else nullcontext():
                 outputs: torch.Tensor = self._wrapped(batch)
             devices.finish_draws(self._wrapped.device)
         self._require_constants()
         return outputs
+
+    def _set_training(self, is_training: bool) -> None:
+        if self._switches is None:
+            self._wrapped.train(is_training)
+            return
+        for attributes, may_train in self._switches:
+            attributes["training"] = is_training and may_train
 
     def _require_constants(self) -> None:
         """Raise ValueError if the module has changed what all workers share."""
@@ -148,7 +207,15 @@ class Executor:
             if tensor._version != version or not (variable.value is tensor or variable.is_cache):
                 raise ValueError(f"the module changes {name}, which was constant before training, and so is shared")
 
-    def _read_state(self, name: str, before: np.ndarray) -> np.ndarray:
+    def _read_state(self, inputs: Inputs) -> Arrays:
+        state = {name: self._read_variable(name, inputs.state[name]) for name in self._state}
+        for name, parameter in self._writes.items():
+            state[name] = self._variables[parameter].read() - inputs.params[parameter]
+        if FLAGS in inputs.state:
+            state[FLAGS] = np.array([self._variables[name].value.requires_grad for name in sorted(inputs.params)])
+        return state
+
+    def _read_variable(self, name: str, before: np.ndarray) -> np.ndarray:
         after = self._variables[name].read()
         if after.dtype.kind == "f" and before.dtype.kind != "f" and (after % 1).any():
             raise ValueError(f"the module makes a fraction of the integer {name}; let it start as a float")
@@ -172,6 +239,25 @@ class Executor:
         finally:
             if threads != self._threads:
                 torch.set_num_threads(threads)
+
+
+def _list_switches(wrapped: Wrapped) -> list[tuple[dict[str, Any], bool]] | None:
+    """Return the attributes of each layer, and whether it trains; None if some layer's `train` does more than that.
+
+    Setting them directly saves a small module a twentieth of its step.
+    """
+    layers = dict(wrapped.module.named_modules())
+    if any(getattr(layer.train, "__func__", None) is not torch.nn.Module.train for layer in layers.values()):
+        return None
+    return [(vars(layer), name not in wrapped.eval_layers) for name, layer in layers.items()]
+
+
+def _read_gradient(tensor: torch.Tensor) -> np.ndarray:
+    gradient = tensor.to_dense().numpy(force=True)
+    may_be_zero = gradient.size and gradient.item(0) == gradient.item(gradient.size // 2) == gradient.item(-1) == 0
+    if may_be_zero and gradient.max() == gradient.min():
+        gradient.flat[0] = USED_ZERO
+    return gradient
 
 
 def without_compiler() -> AbstractContextManager[Any]:

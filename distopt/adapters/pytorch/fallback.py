@@ -1,6 +1,7 @@
 """Prepares a module for eager execution: trial calls show which state it keeps, what it costs, and its layout.
 
-A trial cannot reach every branch. So all parameters that require a gradient train, and all small buffers are state.
+A trial cannot reach every branch. So all parameters that require a gradient train, all small buffers are state, and a
+`rehearsal` looks further ahead. The same `Observer` then watches every step of the run.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -13,23 +14,28 @@ import torch
 from torch.nn.attention import SDPBackend, sdpa_kernel
 
 from distopt import plugins
-from distopt.adapters.pytorch import side_effects
+from distopt.adapters.pytorch import side_effects, user_code
 from distopt.adapters.pytorch.executor import FORWARD, Executor, without_compiler
 from distopt.adapters.pytorch.float16 import Float16Watch
+from distopt.adapters.pytorch.guard import FLAGS, Expectations, are_close
 from distopt.adapters.pytorch.modules import NO_GRADIENT, Wrapped, to_numpy
+from distopt.adapters.pytorch.observer import Observer
+from distopt.adapters.pytorch.rehearsal import Observed, Rehearsal
 from distopt.adapters.pytorch.sketch import sketch_layout
 from distopt.adapters.pytorch.survey import Survey
-from distopt.adapters.pytorch.variables import Variable, is_variable, list_assigned, list_variables
+from distopt.adapters.pytorch.variables import Variable, is_assigned, is_variable, list_assigned, list_variables
+from distopt.errors import listed
 from distopt.plugins.process_group import refuse_process_group
 from distopt.system import randomness
 from distopt.system.files.untrusted import reason
 from distopt.system.torch_devices import keep_on_cpu
 from distopt.tasks.converted import Arrays, Inputs
+from distopt.tasks.parameter_writes import name_write
 from distopt.tasks.torch_modules import ArrayIndex, DataSignature, EagerModule
 
 SMALL = 2**16  # entries up to which a buffer is state, although no trial has changed it
 SEEDS = np.arange(6, dtype=np.uint32).reshape(3, 2)  # of the training steps of a trial
-ROUNDING = 1e-4  # relative; numbers in attributes are carried with 32 bits
+BATCHES = "num_batches_tracked"
 UNSEEDED = (
     "two equal steps give different outputs, so runs cannot be repeated or replayed: it draws from a generator that no "
     "seed reaches, or keeps state outside the module, which workers then share"
@@ -51,15 +57,19 @@ class Trial:
     Args:
         build: returns the module, always with the same weights.
         x: a batch.
+        rehearses: whether to make room for writes to parameters, and for what changes only later.
 
     Attributes:
         arrays: the initial parameters, buffers and state.
         trained: the names of the parameters that train.
         state: the names of the buffers, frozen parameters and attributes that each worker has for itself.
+        records: the initial values of further state, which records what steps do to the trained parameters.
+        expected: what the `Guard` needs to know.
         warnings: of the model.
+        faults: for which a run is refused.
     """
 
-    def __init__(self, build: Callable[[], Wrapped], x: Any) -> None:
+    def __init__(self, build: Callable[[], Wrapped], x: Any, *, rehearses: bool = True) -> None:
         self._build, self._x = build, x
         self._wrapped = wrapped = build()
         self._generators = side_effects.list_generators(wrapped)
@@ -71,28 +81,79 @@ class Trial:
         self._batches = [batch, side_effects.another(batch), batch]
         self.arrays = {name: variable.read() for name, variable in variables.items() if _fits_array(variable)}
 
+        flags = {name: parameter.requires_grad for name, parameter in wrapped.module.named_parameters()}
+        functions, observed = user_code.list_functions(wrapped), Observed()
+        self._named = user_code.list_names(*functions)
+        self.warnings: list[str] = []
+
         with Float16Watch() as watch:
-            self._outputs = [self._call(*step) for step in zip(self._batches, SEEDS, strict=True)]
-        self.warnings: list[str] = watch.warnings
+            self._outputs = self._observe_steps(observed)
         if not (isinstance(x, tuple) or np.isfinite(self._outputs[0]).all()):  # a loss is checked apart
             raise ValueError("its outputs in train mode are not finite; check its initial weights")
         self._eval_pass = self._survey(training=False)
         self._train_pass = self._survey(training=True)
         written = self._eval_pass.survey.written | self._train_pass.survey.written
         changed = [name for name in self.arrays if name in written or self._has_changed(name)]
-        for name in [name for name in changed if name in self.trained][:1]:
-            self.warnings.append(
-                f"its forward pass changes the parameter {name}{written.get(name, '')}; unlike in PyTorch, the change "
-                "lasts for that step only"
-            )
         self._differences = self._choose_state([name for name in changed if name not in self.trained])
+        counters = [name for name in self.state if name in changed and self._is_counter(name)]
+        self.records: dict[str, np.ndarray] = {}
+        if rehearses:
+            with watch:
+                rehearsal = Rehearsal(build, functions, self._rehearse_step, self.arrays, observed)
+                rehearsal.run(x, counters, may_branch=self._train_pass.survey.may_branch)
+            self._make_room(observed, flags, changed)
+        self.faults = watch.faults
+        if observed.built:
+            self.faults.append(f"it builds {listed(sorted(observed.built), 3)} in training; do that in its constructor")
+            self._differences = []  # which follow from that
+
         self._statistics = [name for name in self.state if self._is_statistic(name)]
-        learnt = [name for name in self.state if name in changed and name not in self._statistics]
-        self._learnt = learnt if self._affects_evaluation(learnt) else []
+        learnable = [name for name in self.state if self._is_learnable(name)]
+        touched = {*changed, *observed.written, *observed.assigned}
+        private = {name for name in learnable if not (counters or name in touched or is_assigned(wrapped.module, name))}
+        self._learnt = [name for name in learnable if name not in private]
+        self._idle = [name for name in self.trained if name in observed.idle]
+        self.expected = Expectations(private, {*changed} - {*self.state}, user_code.may_write_to_data(*functions))
         with self._running(SEEDS[0], training=True), _without_fused_kernels():
-            self._layout = sketch_layout(wrapped, x)
+            self._layout = sketch_layout(wrapped, x, self.trained)
         kept = {*self.trained, *self.state}
         self.arrays = {name: a for name, a in self.arrays.items() if name in kept or not variables[name].is_attribute}
+
+    def _observe_steps(self, observed: Observed) -> list[np.ndarray]:
+        """Take the first steps of a script, and return their outputs."""
+        observer, outputs = Observer(self._wrapped.module), []
+        for batch, seed in zip(self._batches, SEEDS, strict=True):
+            with self._running(seed, training=True):
+                output = self._wrapped(jax.tree.map(torch.tensor, batch))
+            observed.note(observer)
+            observed.note_gradients(self._wrapped, output)
+            outputs.append(to_numpy(output.detach()))
+        return outputs
+
+    def _rehearse_step(self, wrapped: Wrapped, x: Any, number: int) -> torch.Tensor:
+        with self._running(SEEDS[0] + number, training=True):
+            outputs: torch.Tensor = wrapped.train()(jax.tree.map(torch.clone, x))
+        return outputs
+
+    def _is_counter(self, name: str) -> bool:
+        """Return whether a variable that has changed is a single whole number."""
+        value = self._variables[name].read()
+        return value.size == 1 and value.dtype.kind != "b" and value.item() % 1 == 0 and self._is_learnable(name)
+
+    def _make_room(self, observed: Observed, flags: dict[str, bool], changed: list[str]) -> None:
+        """Train the parameters that get unfrozen, and extend the state by all else that was observed to change."""
+        self.trained = [name for name, flag in flags.items() if flag or name in observed.toggled]
+        self.state = [name for name in self.state if name not in self.trained]
+        for name in [name for name in self.arrays if name in observed.late and name not in self.trained]:
+            if name not in (*self.state, *changed) and np.isfinite(self.arrays[name]).all():
+                self.state.append(name)
+            if name in self.state and observed.late[name].kind == "f":  # an integer may continue as a float
+                self.arrays[name] = self.arrays[name].astype(observed.late[name])
+        for name in self.trained:
+            if name in changed or name in observed.written or name in observed.assigned:
+                self.records[name_write(name)] = np.zeros_like(self.arrays[name])
+        if observed.toggled:
+            self.records[FLAGS] = np.array([flags[name] for name in sorted(self.trained)])
 
     def describe_module(self, data: DataSignature, arrays: ArrayIndex, obstacle: str | None) -> EagerModule:
         """Return what the trial has shown."""
@@ -108,6 +169,7 @@ class Trial:
             layout=self._layout.parameters,
             running_statistics=self._statistics,
             learnt_state=self._learnt,
+            idle_params=self._idle,
             eval_flops=in_eval.survey.forward_flops // batch_size,
             train_flops=(in_training.survey.forward_flops + in_training.survey.backward_flops) // batch_size,
             is_random_in_eval=in_eval.is_random,
@@ -160,11 +222,18 @@ class Trial:
 
     def _is_statistic(self, name: str) -> bool:
         """Return whether a buffer holds running statistics, also of a layer that no trial has reached."""
-        if name in self._train_pass.survey.running:
-            return True
+        return name in self._train_pass.survey.running or self._is_of_norm(name, "running_mean", "running_var")
+
+    def _is_of_norm(self, name: str, *keys: str) -> bool:
         path, _, key = name.rpartition(".")
-        layer = self._wrapped.module.get_submodule(path)
-        return isinstance(layer, torch.nn.modules.batchnorm._NormBase) and key in ("running_mean", "running_var")
+        return key in keys and isinstance(
+            self._wrapped.module.get_submodule(path), torch.nn.modules.batchnorm._NormBase
+        )
+
+    def _is_learnable(self, name: str) -> bool:
+        """Return whether a variable is anything but what batch normalization keeps for itself."""
+        is_own_count = self._is_of_norm(name, BATCHES) and BATCHES not in self._named
+        return not (self._is_statistic(name) or is_own_count)
 
     def _choose_state(self, changed: list[str]) -> list[str]:
         """Set `state`, so that separate calls give what consecutive ones did; return what keeps them from it."""
@@ -206,11 +275,10 @@ class Trial:
         params, outputs = {name: constant.pop(name) for name in self.trained}, []
         state: Arrays = {name: self.arrays[name] for name in names}
         frozen = {name: array for name, array in constant.items() if name not in state}
-        self._executor = Executor(self._build(), self._x, names, frozen, torch.get_num_threads())
+        executor = Executor(self._build(), self._x, names, frozen, torch.get_num_threads())
         for batch, seed in zip(self._batches, SEEDS, strict=True):
-            output, state, _ = self._executor.forward("train", Inputs(params, state, batch, seed))
+            output, state, _ = executor.forward("train", Inputs(params, state, batch, seed))
             outputs.append(output)
-        self._last = Inputs(params, state, self._batches[0], SEEDS[0])
         return outputs
 
     def _agrees(self, names: Sequence[str]) -> bool:
@@ -218,14 +286,7 @@ class Trial:
             outputs = self._take_steps(names)
         except Exception:  # the module may fail in any way if it keeps one attribute, and loses another
             return False
-        return all(map(_are_close, outputs, self._outputs))
-
-    def _affects_evaluation(self, names: list[str]) -> bool:
-        """Return whether evaluation reads some state that training has changed."""
-        if not names or self._differences or UNSEEDED in self.warnings:
-            return False
-        initial = self._last._replace(state={**self._last.state, **{name: self.arrays[name] for name in names}})
-        return not _are_close(*(self._executor.forward("eval", inputs)[0] for inputs in (initial, self._last)))
+        return all(map(are_close, outputs, self._outputs))
 
 
 def _fits_array(variable: Variable) -> bool:
@@ -237,11 +298,6 @@ def _fits_state(variable: Variable, array: np.ndarray) -> bool:
     """Return whether a variable is small, and can be saved and loaded as state."""
     is_exact = array.dtype.kind == "f" or (array.dtype.kind in "iub" and np.array_equal(array, variable.value))
     return bool(array.size <= SMALL and is_exact and np.isfinite(array).all())
-
-
-def _are_close(first: np.ndarray, second: np.ndarray) -> bool:
-    scale = np.abs(second, where=np.isfinite(second), out=np.zeros_like(second)).max(initial=0)
-    return first.shape == second.shape and np.allclose(first, second, 0, ROUNDING * scale, equal_nan=True)
 
 
 @contextmanager

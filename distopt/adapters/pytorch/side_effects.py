@@ -7,21 +7,22 @@ import random
 import zlib
 from collections import deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
 from typing import Any
 
 import numpy as np
 import torch
 from torch.utils._pytree import tree_leaves
 
-from distopt.adapters.pytorch import eager, lines
+from distopt.adapters.pytorch import eager, lines, user_code
 from distopt.adapters.pytorch.modules import Wrapped, held, to_numpy
 from distopt.system import randomness
 
 GENERATORS = random.Random, np.random.Generator, np.random.RandomState
 INTERNAL = frozenset(vars(torch.nn.Module()))
-LIBRARIES = "torch.", "transformers.", "peft."  # whose global variables are registries and loggers
 DEPTH = 3  # of containers and objects within an attribute
-Places = dict[str, tuple[dict[str, Any], str]]
+Places = dict[str, tuple[Any, str]]
 """The namespace and key of each variable, by its name in messages."""
 
 
@@ -39,9 +40,23 @@ class _WriteOnly:
     __hash__ = object.__hash__  # which `__eq__` would take away; torchmetrics hashes its states
 
 
+class _Attributes:
+    """The attributes of a class or of a closure's cell, as a namespace."""
+
+    def __init__(self, owner: Any) -> None:
+        self._owner = owner
+
+    def get(self, key: str) -> Any:
+        with suppress(ValueError):  # a cell may be empty
+            return getattr(self._owner, key, None)
+
+    def __setitem__(self, key: str, value: Any) -> None:
+        setattr(self._owner, key, value)
+
+
 def hash_state(wrapped: Wrapped) -> tuple[bytes, dict[str, Any]]:
     """Return what a call without side effects leaves as it is."""
-    return _global_generators(), _states(_places(wrapped.module, *wrapped.beside))
+    return _global_generators(), _states(_places(wrapped))
 
 
 def find_obstacle(wrapped: Wrapped, x: Any, *, training: bool) -> str | None:
@@ -61,13 +76,13 @@ def find_obstacle(wrapped: Wrapped, x: Any, *, training: bool) -> str | None:
     if all(draws) or generators:  # a single draw may be another thread's
         line = lines.changing(lambda: (_global_generators(), _states(generators)), call)
         return f"its forward pass draws Python's or NumPy's random numbers{line}"
-    name = _name_read(changed, call)
+    name = _name_read(changed, call, lambda: eager.outputs(wrapped, x, training=not training))
     return name and f"its forward pass changes {name}"
 
 
 def find_first_call(used: Wrapped, fresh: Wrapped, x: Any) -> str | None:
     """Return a side effect of the first call alone, given a module that has seen `x` and one that has seen nothing."""
-    before, after = (_states(_places(each.module)) for each in (fresh, used))
+    before, after = (_states(_list_attributes(each.module)) for each in (fresh, used))
     if not (names := [name for name, state in after.items() if state != before.get(name)]):
         return None
     first, later = (eager.outputs(each, another(x), training=True) for each in (fresh, used))
@@ -89,25 +104,29 @@ def find_state(
 
 def list_generators(wrapped: Wrapped) -> list[randomness.Generator]:
     """Return the global generators, and those of a module, its loss and its data, in the same order everywhere."""
-    values = (space.get(key) for space, key in _places(wrapped.module, *wrapped.beside).values())
+    values = (space.get(key) for space, key in _places(wrapped).values())
     attributes = [value for value in values if isinstance(value, (*GENERATORS, torch.Generator))]
     return randomness.generators([wrapped.module, *wrapped.beside, *attributes][: randomness.WIDTH])
 
 
 def _list_changing(wrapped: Wrapped, call: Callable[[Any], Any], x: Any) -> Places:
-    """Return what differs after two calls with the same batch; so caches and stored activations do not count."""
+    """Return what differs between calls with the same batch; so caches and stored activations do not count."""
     call(x)
-    places = _places(wrapped.module, *wrapped.beside)
+    places = _places(wrapped)
     before = _states(places)
     call(another(x))
     call(x)
-    return {name: places[name] for name, state in _states(places).items() if state != before[name]}
+    after = _states(places)
+    call(x)  # for what alternates
+    return {name: places[name] for name, state in _states(places).items() if not before[name] == after[name] == state}
 
 
-def _name_read(changed: Places, call: Callable[[], Any]) -> str | None:
-    """Return the first variable that a call uses, with the line that changes it."""
-    name = next((name for name, place in changed.items() if _is_read(*place, call)), None)
-    return name and f"`{name}`{lines.changing(lambda: _states({name: changed[name]}), call)}"
+def _name_read(changed: Places, call: Callable[[], Any], *other_calls: Callable[[], Any]) -> str | None:
+    """Return the first variable that some calls use, with the line at which the first call changes it."""
+    for name, place in changed.items():
+        if any(_is_read(*place, each) for each in (call, *other_calls)):
+            return f"`{name}`{lines.changing(partial(_states, {name: place}), call)}"
+    return None
 
 
 def another(x: Any) -> Any:
@@ -125,8 +144,8 @@ def checksum(tensor: torch.Tensor) -> int:
 def name_holders(wrapped: Wrapped) -> dict[int, str]:
     """Return the attribute or global variable that holds a tensor, also in a list or a layer, by the tensor's id."""
     names = {id(tensor): f"self.{name}" for name, tensor in held(wrapped.module).items()}
-    for name, (space, key) in _places(wrapped.module, *wrapped.beside).items():
-        for item in tree_leaves(space[key]):
+    for name, (space, key) in _places(wrapped).items():
+        for item in tree_leaves(space.get(key)):
             for tensor in item.parameters() if isinstance(item, torch.nn.Module) else [item]:
                 names.setdefault(id(tensor), name)
     return names
@@ -136,13 +155,33 @@ def _global_generators() -> bytes:
     return pickle.dumps((random.getstate(), np.random.get_state()))  # noqa: NPY002
 
 
-def _places(module: Any, *functions: Any) -> Places:
+def _places(wrapped: Wrapped) -> Places:
+    """Return the same as `_list_attributes`, then what helper functions name, closures, and attributes of classes."""
+    places = _list_attributes(wrapped.module, *wrapped.beside)
+    functions = user_code.list_functions(wrapped)
+    for function in functions:
+        space = function.__globals__
+        for key in user_code.list_names(function):
+            if key in space:
+                places.setdefault(key, (space, key))
+        for key, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+            if key != "__class__":
+                places.setdefault(key, (_Attributes(cell), "cell_contents"))
+    names = user_code.list_names(*functions)
+    for kind in dict.fromkeys(type(layer) for layer in wrapped.module.modules()):
+        for key in names:
+            if isinstance(vars(kind).get(key), int | float | list | dict | torch.Tensor):
+                places[f"{kind.__name__}.{key}"] = _Attributes(kind), key
+    return places
+
+
+def _list_attributes(module: Any, *functions: Any) -> Places:
     """Return the attributes of all layers, and the global variables that their methods and some functions name."""
     places: Places = {}
     for path, layer in module.named_modules(prefix="self"):
         places |= {f"{path}.{key}": (vars(layer), key) for key in vars(layer) if key not in INTERNAL}
     classes = dict.fromkeys(base for layer in module.modules() for base in type(layer).__mro__)
-    own = [each for each in classes if not each.__module__.startswith(LIBRARIES)]
+    own = [each for each in classes if not each.__module__.startswith(user_code.LIBRARIES)]
     for method in filter(inspect.isfunction, [*(value for each in own for value in vars(each).values()), *functions]):
         space = method.__globals__
         places |= {key: (space, key) for key in method.__code__.co_names if key in space}
@@ -171,7 +210,7 @@ def _state(value: Any, depth: int) -> Any:
     return [_state(each, depth - 1) for each in [*(parts.values() if isinstance(parts, dict) else parts)]]
 
 
-def _is_read(space: dict[str, Any], key: str, call: Callable[[], Any]) -> bool:
+def _is_read(space: Any, key: str, call: Callable[[], Any]) -> bool:
     """Return whether the forward pass uses a variable, rather than only counts or logs in it."""
     own, space[key] = space.get(key), _WriteOnly()
     try:

@@ -5,7 +5,7 @@ lookups and rearrangements matter there. Every other operator is opaque: it has 
 be run.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from typing import Any
 
@@ -96,11 +96,11 @@ def _make_opaque(tensor: torch.Tensor, operands: list[Any]) -> Any:
     return OPAQUE.bind(*operands, like=ShapedArray(like.shape, like.dtype))
 
 
-def sketch_layout(wrapped: Wrapped, x: Any) -> Layout:
+def sketch_layout(wrapped: Wrapped, x: Any, names: Collection[str]) -> Layout:
     """Return the layout of a module's trained parameters, from a forward pass with a batch."""
     parameters = dict(wrapped.module.named_parameters())
     shapes = {name: _describe(parameter) for name, parameter in parameters.items()}
-    trained = {name: shape for name, shape in shapes.items() if parameters[name].requires_grad}
+    trained = {name: shape for name, shape in shapes.items() if name in names}
     frozen = {name: shape for name, shape in shapes.items() if name not in trained}
 
     def forward(params: Params, frozen: Params, _: Any, batch: Any) -> None:

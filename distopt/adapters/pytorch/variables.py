@@ -2,7 +2,6 @@
 
 import dis
 import inspect
-from collections import OrderedDict, defaultdict, deque
 from collections.abc import Collection
 from functools import cache
 from typing import Any
@@ -12,10 +11,9 @@ import torch
 
 from distopt.adapters import lightning
 from distopt.adapters.pytorch.modules import held, to_numpy
-from distopt.adapters.pytorch.side_effects import INTERNAL, LIBRARIES
+from distopt.adapters.pytorch.side_effects import INTERNAL
+from distopt.adapters.pytorch.user_code import LIBRARIES
 
-CONTAINERS = list, dict, set, deque, OrderedDict, defaultdict
-LONGEST = 1000  # a container that is longer when the module is built holds data, such as a vocabulary
 NUMBERS = bool, int, float, np.bool_, np.integer, np.floating
 
 
@@ -92,6 +90,13 @@ def list_assigned(module: torch.nn.Module, changed: Collection[str]) -> list[str
     return names
 
 
+def is_assigned(module: torch.nn.Module, name: str) -> bool:
+    """Return whether a method of a variable's layer assigns it."""
+    path, _, key = name.rpartition(".")
+    kind: type = type(module.get_submodule(path))
+    return key in _read_assignments(kind)
+
+
 @cache
 def _read_assignments(kind: type) -> list[str]:
     """Return the attributes that a user's class sets outside its constructor; `register_buffer` counts as one."""
@@ -105,30 +110,3 @@ def _read_assignments(kind: type) -> list[str]:
             if instruction.opname == "STORE_ATTR" or instruction.argval == "register_buffer"
         }
     )
-
-
-class Snapshot:
-    """Which objects a module's attributes and their containers refer to. The values in tensors are not copied."""
-
-    def __init__(self, module: torch.nn.Module) -> None:
-        containers = []
-        for layer in module.modules():
-            containers += [vars(layer), layer._parameters, layer._buffers]
-            containers += [layer._forward_hooks, layer._forward_pre_hooks]  # which an attribute may say are installed
-            attributes = (value for key, value in vars(layer).items() if key not in INTERNAL)
-            containers += [value for value in attributes if type(value) in CONTAINERS and len(value) <= LONGEST]
-        self._contents = [(container, container.copy()) for container in containers]
-        self._storages = [(tensor, tensor.data) for tensor in held(module).values()]
-
-    def restore(self) -> None:
-        """Undo all assignments since, and empty caches and logs."""
-        for container, content in self._contents:
-            container.clear()
-            if isinstance(container, list | deque):
-                container.extend(content)
-            else:
-                container.update(content)
-        for tensor, storage in self._storages:
-            if tensor.grad_fn:  # a buffer that was updated in place with an activation
-                tensor.detach_()
-            tensor.data = storage

@@ -21,6 +21,7 @@ class _Renamed:
 
     def __init__(self, executor: Executor, names: Mapping[str, str]) -> None:
         self._executor, self._names = executor, names
+        self.warnings = executor.warnings
 
     def forward(self, mode: Mode, inputs: Inputs, *, keep: bool = False) -> tuple[Any, Arrays, int]:
         outputs, state, ticket = self._executor.forward(mode, self._rename_inputs(inputs), keep=keep)
@@ -52,9 +53,9 @@ def prepare(settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, k
     first = converted.initial(0)
     names = {loading.plain(name): name for name in (*converted.frozen, *first)}
 
-    def load(frozen: Arrays, threads: int, placement: Placement | None = None) -> _Renamed:
+    def load(frozen: Arrays, threads: int, placement: Placement | None = None, *, is_strict: bool = True) -> _Renamed:
         assert converted.load is not None
-        return _Renamed(converted.load(_rename(frozen, names), threads, placement), names)
+        return _Renamed(converted.load(_rename(frozen, names), threads, placement, is_strict=is_strict), names)
 
     record = loading.rename_arrays(converted.module, fresh)
     return Converted(record, _make_plain(converted.frozen), load=load), _make_plain(first)

@@ -87,7 +87,7 @@ def _load_export(folder: Path, settings: loading.Settings, kind: Kind, head: dic
 
 def _compute_outputs(module: Any, inputs: torch.Tensor, kind: Kind) -> torch.Tensor:
     with torch.no_grad():
-        outputs: torch.Tensor = loading.call(module.config, kind)(module.eval(), inputs)
+        outputs: torch.Tensor = loading.call(module.config, kind)(module.eval(), inputs).logits
     return outputs.double()
 
 

@@ -176,7 +176,7 @@ def download_weights(settings: Settings) -> Path:
 def _require_causal(module: Any) -> None:
     """Refuse a model that sees the token which it is to predict, as masked language models do."""
     with torch.no_grad():
-        one, other = (_predict(module.eval(), torch.tensor([[2, 3, last]]))[0, :2] for last in (4, 5))
+        one, other = (_predict(module.eval(), torch.tensor([[2, 3, last]])).logits[0, :2] for last in (4, 5))
     if (one - other).abs().max() > 1e-5 * one.abs().max():
         raise ValueError("is no causal language model, as it sees later tokens; give a table with a label column")
 
@@ -196,20 +196,20 @@ def _adapted(module: Any, lora: Settings) -> Any:
 
 
 def _predict(module: Any, tokens: torch.Tensor) -> Any:
-    return module(input_ids=tokens, use_cache=False).logits
+    return module(input_ids=tokens, use_cache=False)
 
 
 def _classify(module: Any, tokens: torch.Tensor) -> Any:
     there = tokens != PADDING
     cache = {"use_cache": False} if getattr(module.config, "use_cache", False) else {}
     filled = torch.where(there, tokens, module.config.pad_token_id)
-    return module(input_ids=filled, attention_mask=there.long(), **cache).logits
+    return module(input_ids=filled, attention_mask=there.long(), **cache)
 
 
 def _see(module: Any, images: torch.Tensor) -> Any:
-    return module(pixel_values=images.movedim(-1, 1).contiguous()).logits
+    return module(pixel_values=images.movedim(-1, 1).contiguous())
 
 
 def call(config: Any, kind: Kind) -> Callable[[Any, torch.Tensor], Any]:
-    """Return the function from a model and a batch to its logits."""
+    """Return the function from a model and a batch to its outputs, which have `logits`."""
     return _predict if kind == "tokens" else _classify if vocabulary(config) else _see

@@ -98,6 +98,8 @@ def carrying(
             else:
                 mean = jnp.average(latest, axis=0, weights=counts * state.share)
             mean = cast_mean(mean, latest.dtype)
+            if jnp.issubdtype(latest.dtype, jnp.integer):  # a constant may have more bits than a float32
+                mean = jnp.where(jnp.all(latest == latest[0], axis=0), latest[0], mean)
             return jnp.where(known, latest, mean) if each else mean
 
         return {name: whole(latest) for name, latest in state.latest.items()}

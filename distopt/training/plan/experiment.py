@@ -7,6 +7,7 @@ import jax
 
 from distopt.records import Checkpoint
 from distopt.rules import DistributedOptimizer, modes
+from distopt.rules.unused import OptionalParams
 from distopt.settings import changed
 from distopt.training.pipeline.assembly import Source
 from distopt.training.pipeline.factories import anew
@@ -90,7 +91,18 @@ class Experiment(NamedTuple):
         """What the method's rules are built from; None where a caller has put others in their place."""
         if not self.method.is_as_configured:
             return None
-        return Source(self.spec.recipe, self.problem.layout, self.method.optimizer.statistics, self.clock)
+        statistics = self.method.optimizer.statistics
+        return Source(self.spec.recipe, self.problem.layout, statistics, self.clock, self.optional_params)
+
+    @property
+    def optional_params(self) -> OptionalParams:
+        """The parameters for which a gradient of 0 means that a step has not used them; see `distopt.rules.unused`."""
+        module, recipe = self.problem.model.eager, self.spec.recipe
+        if not module or (recipe.local.name == "sgd" and not recipe.local.get("weight_decay")):  # which moves none
+            return OptionalParams()
+        if recipe.is_compressed and self.method.optimizer.worker.steps.takes == "gradients":  # it may drop any gradient
+            return OptionalParams(tuple(module.idle_params), keeps_state=True)
+        return OptionalParams(tuple(module.arrays.params), keeps_state=bool(module.idle_params))
 
     @property
     def without_samples(self) -> "Experiment":

@@ -1,0 +1,180 @@
+"""What a module changes late lasts for each worker, or ends the run with its name; it is never lost silently."""
+
+import jax
+import numpy as np
+import optax
+import pytest
+from safetensors.numpy import load_file
+
+import distopt
+from distopt import cli
+from distopt.adapters.pytorch import side_effects
+from distopt.adapters.pytorch.modules import Wrapped
+from distopt.config import compose, validate
+from distopt.errors import ConfigError
+from distopt.migrations.checkpoints import UPGRADED
+from distopt.optimizers.parts.carried import Held, carrying
+from distopt.optimizers.parts.written import apply_carried_writes
+from distopt.optimizers.synchronous import synchronous
+from distopt.rules import Commits, Statistic
+from distopt.rules.unused import USED_ZERO, OptionalParams, skip_unused
+from distopt.runs import checkpoints
+from distopt.tasks.converted import Inputs
+from distopt.training.building import build
+from distopt.training.pipeline.trial import trial_commit
+from distopt.trees import repeated
+from tests.marks import threads
+from tests.pytorch import dynamic, late
+from tests.pytorch.eager import EAGER, split_weights
+
+
+def list_overrides(model, more=""):
+    return f"launcher=sim model={late.__name__}:{model} dataset={dynamic.__name__}:points batch_size=8 {EAGER} {more}"
+
+
+def build_late(model, more="", **stored):
+    return build(validate(compose(list_overrides(model, more))) | stored)
+
+
+def take_steps(experiment, count, size=8):
+    """Return the state after some forward passes in training mode."""
+    converted, (params, state) = experiment.problem.model.converted, split_weights(experiment)
+    executor = converted.load(converted.frozen, 1)
+    for step in range(count):
+        inputs = Inputs(params, state, experiment.problem.dataset.train[0][:size], np.array([0, step], np.uint32))
+        _, state, _ = executor.forward("train", inputs)
+    return state
+
+
+@pytest.mark.parametrize(
+    ("how", "told"),
+    [
+        ("unfreezes", "changes requires_grad of 2.bias"),
+        ("freezes", "changes requires_grad of 0.bias"),
+        ("writes", "changes the values of 0.weight"),
+        ("writes_frozen", "changes the values of 2.bias"),
+        ("writes_attribute", "writes to gain"),
+        ("switches", "changes phase, and reads it later"),
+        ("builds", "builds extra"),
+    ],
+)
+def test_a_change_that_no_rehearsal_finds_fails_in_its_step(how, told):
+    experiment = build_late("Surprising", f"model.how={how}")
+    assert take_steps(experiment, 20)["steps"] == 20
+    with pytest.raises(ValueError, match=f"{told}.*conversion_check=warn"):
+        take_steps(experiment, 21)
+
+
+def test_it_ends_the_run_unless_the_user_accepts_it(tmp_path, capsys):
+    overrides = list_overrides("Surprising", "model.how=switches workers=1 steps=24 evaluate.points=1")
+    failed = distopt.run(overrides, output=tmp_path)
+    assert failed.status == "failed"
+    assert "changes phase" in failed.info["reason"]
+    assert distopt.run(f"{overrides} conversion_check=warn", output=tmp_path).status == "done"
+    assert capsys.readouterr().err.count("warning: in a training step the module changes phase") == 1
+
+
+def test_state_that_commits_do_not_carry_may_change_only_if_evaluation_ignores_it():
+    assert take_steps(build_late("Outlying", "model.is_read=false"), 2, size=5)["shift"][0] == 2
+    experiment = build_late("Outlying", "model.is_read=true")
+    assert experiment.method.optimizer.carried is None, "constant buffers are not sent"
+    with pytest.raises(ValueError, match="changes shift, which evaluations would not get"):
+        take_steps(experiment, 1, size=5)
+
+
+def test_a_layer_that_is_built_late_is_refused_before_training():
+    with pytest.raises(ConfigError, match="builds extra in training; do that in its constructor"):
+        build_late("Growing")
+
+
+@pytest.mark.parametrize(("where", "told"), [("class", "Hiding.calls"), ("closure", "calls"), ("helper", "CALLS")])
+def test_a_count_outside_the_module_prevents_a_conversion(where, told):
+    wrapped = Wrapped(late.Hiding(where), late.Hiding.__call__)
+    assert f"changes `{told}`" in side_effects.find_obstacle(wrapped, np.ones((2, 6), np.float32), training=True)
+
+
+@pytest.mark.parametrize("launcher", ["sim", threads("ray")])
+def test_workers_unfreeze_at_their_own_steps_and_the_run_replays(launcher, tmp_path, capsys):
+    more = f"launcher={launcher} optimizer=averaging optimizer.window=6 workers=2 evaluate.points=1 local=adamw"
+    initial = build_late("Unfreezing").problem.weights["0.weight"]
+    before, after = (distopt.run(list_overrides("Unfreezing", f"{more} steps={n}"), output=tmp_path) for n in (18, 24))
+    np.testing.assert_array_equal(before.params["0.weight"], initial)
+    assert np.abs(after.params["0.weight"] - initial).max() > 1e-3
+    assert cli.main(["replay", str(after.folder)]) == 0
+    assert "identical" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    "method", ["optimizer=downpour", "optimizer=dpsgd", threads("optimizer=synchronous launcher=ray")]
+)
+def test_a_constraint_holds_with_several_workers(method, tmp_path):
+    more = f"{method} workers=3 steps=90 local=sgd local.learning_rate=0.1 evaluate.points=1"
+    run = distopt.run(list_overrides("Renorming", more), output=tmp_path)
+    assert 0.85 < np.linalg.norm(run.params["2.weight"], axis=1).max() < 1.0
+
+
+def test_the_mean_of_the_workers_keeps_a_constant_exact(tmp_path):
+    run = distopt.run(list_overrides("Refreshing", "workers=3 steps=13 evaluate.points=1"), output=tmp_path)
+    exported = load_file(run.export())
+    assert (exported["salt"], exported["seen"]) == (2**30 + 1, 13)
+
+
+def test_a_stale_write_counts_less():
+    initial = Statistic("w:written", "float32", (), np.float32(0).tobytes())
+    rules = apply_carried_writes(carrying(synchronous(local=optax.sgd(0.0)), (initial,), each=False))
+    center = {"w": np.float32(10)}
+    message = repeated(trial_commit(rules, center)[0], 2)._replace(statistics={initial.name: np.float32([-2, -8])})
+    commits = Commits(np.arange(2), np.array([0, 3]), message, repeated(center, 2), np.ones(2, int))
+    assert rules.server.update(commits, rules.server.init(center, 2), center).center["w"] == 10 - (2 + 8 / 4) / 2
+
+
+def test_compression_leaves_only_the_unused_parameters_alone(tmp_path):
+    more = "optimizer=synchronous compression=topk local=adamw local.weight_decay=0.1 workers=2 steps=4"
+    experiment = build_late("Probing", more)
+    assert experiment.optional_params.names == ("0.weight", "0.bias")
+    run = distopt.run(list_overrides("Probing", more), output=tmp_path)
+    for name, initial in experiment.problem.weights.items():
+        assert (run.params[name] == initial).all() == name.startswith("0."), name
+
+
+@pytest.mark.parametrize(("model", "told"), [("Renorming", "changes 2.weight"), ("Probing", "shrink 0.weight")])
+def test_a_server_without_names_is_refused(model, told):
+    with pytest.raises(ConfigError, match=f"{told}.*launcher.servers=1"):
+        build_late(model, "launcher=ray launcher.servers=2 optimizer=synchronous local=adamw local.weight_decay=0.1")
+
+
+def test_only_a_gradient_that_is_0_throughout_is_missing():
+    gradient = {name: np.zeros(5000, np.float32) for name in ("unused", "used", "sparse")}
+    gradient["used"][0], gradient["sparse"][1] = USED_ZERO, 1
+    params = jax.tree.map(np.ones_like, gradient)
+    method = skip_unused(optax.lion(1.0, weight_decay=0.5), OptionalParams(tuple(params)))
+    updates, _ = method.update(gradient, method.init(params), params)
+    assert {name: array[:2].tolist() for name, array in updates.items()} == {
+        "unused": [0, 0],
+        "used": [-0.5, -0.5],
+        "sparse": [-0.5, -1.5],
+    }
+
+
+@pytest.mark.parametrize(
+    ("model", "params", "state"),
+    [
+        ("Unfreezing", ["2.weight", "2.bias"], ["steps"]),
+        ("Renorming", ["0.weight", "0.bias", "2.weight", "2.bias"], []),
+        ("Sizing", ["body.weight", "body.bias"], []),
+    ],
+)
+def test_a_run_of_an_earlier_release_keeps_its_arrays(model, params, state):
+    arrays = build_late(model, "conversion_check=warn", release="0.11").problem.model.eager.arrays
+    assert (list(arrays.params), list(arrays.state)) == (params, state)
+
+
+def test_an_earlier_checkpoint_gets_the_state_that_its_commits_did_not_carry():
+    stored = {
+        "server/heard": np.ones(2, bool),
+        "server/latest/seen": np.ones(2),
+        "begun/0/model/center": np.arange(3.0),
+    }
+    like = {"server": Held((), {"seen": np.zeros(2), "center": np.zeros((2, 3))}, np.zeros(2, bool))}
+    held = checkpoints.unpack(like, stored | {UPGRADED: np.zeros(0)})["server"]
+    assert (held.latest["center"].tolist(), held.latest["seen"].tolist()) == ([[0, 1, 2]] * 2, [1, 1])

@@ -168,6 +168,7 @@ def _compare(
     upgraded = recorded.info.get("code") != replayed.info["code"]
     upgraded |= any("previous" in entry for entry in recorded.info.get("resumed", []))
     tolerance = most if most is not None else ROUNDED if reordered or upgraded else 0
+    pairs = [_clear_shared_infinities(a, b) for a, b in pairs]
     gap = max(float(np.max(np.abs(a - b))) for a, b in pairs)
     apart = sum(float(np.sum(np.square(a - b, dtype=np.float64))) for a, b in pairs)
     share = (apart / sum(float(np.sum(np.square(a, dtype=np.float64))) for a, _ in pairs)) ** 0.5
@@ -179,6 +180,16 @@ def _compare(
         told += f"; the run was on {' and '.join(sorted(devices[0]))}, its replay on {' and '.join(sorted(devices[1]))}"
     on_gpu = bool((devices[0] | devices[1]) - {"cpu"})
     return _reject(recorded, told + note, _explain_rounding(recorded, on_gpu=on_gpu) if most is None else None)
+
+
+def _clear_shared_infinities(a: "np.ndarray", b: "np.ndarray") -> "tuple[np.ndarray, np.ndarray]":
+    """Return two arrays with zeros where both have the same infinity, as in a mask."""
+    import numpy as np
+
+    from distopt.trees import mark_infinite
+
+    is_shared = mark_infinite(a) & (a == b)
+    return np.where(is_shared, 0, a), np.where(is_shared, 0, b)
 
 
 def _sums_in_another_order(run: "Run") -> bool:

@@ -48,6 +48,7 @@ from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import step_flops
 from distopt.training.plan.shapes import count_gradients
 from distopt.training.plan.step_time import step_seconds
+from distopt.training.plan.weights import list_infinite
 from distopt.training.worker.worker_programs import draw_initial_values
 from distopt.trees import unnamed
 
@@ -121,7 +122,8 @@ class ActiveRun:
         for problem in cut.problems if cut else ():
             self.warn(problem)
         self._keep_inputs(folder)
-        self._recorder = Recorder(folder, self._info, lock, cut and cut.start, disk.count_model_bytes(self.experiment))
+        model_bytes, infinite = disk.count_model_bytes(self.experiment), list_infinite(self.experiment.problem.model)
+        self._recorder = Recorder(folder, self._info, lock, cut and cut.start, model_bytes, infinite)
         if cut and (cut.start or not cut.is_extended):
             self._undo(cut.reason, **cut.change)
 
@@ -205,7 +207,7 @@ class ActiveRun:
         center, whole = outcome.center, False
         with optional("model.npz lacks the model state, which `distopt.load` recomputes from the data", self.warn):
             center, whole = center and with_state(self.experiment, center), True
-        if spoilt := list_nonfinite(center or {}):
+        if spoilt := list_nonfinite(center or {}, list_infinite(self.experiment.problem.model)):
             self.warn(f"model.npz is not saved: the final {rules.evaluated_words} is not finite in {listed(spoilt, 3)}")
         told = outcome._replace(
             reason=self._conceal(outcome.reason), center=center, details=details | {"saves_state": whole}

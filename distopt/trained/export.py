@@ -15,7 +15,7 @@ from distopt.trained.gpt2 import export_gpt2
 from distopt.trained.saved import Saved
 from distopt.trained.state_dict import collect_state_dict
 from distopt.training.pipeline.statistics import STATE
-from distopt.training.plan.weights import of_state
+from distopt.training.plan.weights import of_state, restore_infinities
 from distopt.trees import named
 
 FILE = "model.safetensors"
@@ -86,4 +86,5 @@ def _member(saved: Saved, member: int) -> dict[str, np.ndarray]:
     if not 0 <= member < saved.members:
         raise ResultsError(f"member={member}: {saved.run.folder} has the members 0 to {saved.members - 1}")
     params, state = saved.values
-    return {name: np.asarray(array[member]) for name, array in (named(params) | of_state(state)).items()}
+    arrays = named(params) | of_state(state)
+    return restore_infinities({name: np.asarray(array[member]) for name, array in arrays.items()})

@@ -10,7 +10,7 @@ import jax
 import jax.numpy as jnp
 
 from distopt.rules import Carried, Commits, DistributedOptimizer, Message, Params, State, Statistic, Update, Window
-from distopt.trees import norms
+from distopt.trees import mark_infinite, norms
 
 
 class Sent(NamedTuple):
@@ -40,6 +40,12 @@ def hold_initial(statistics: tuple[Statistic, ...], rows: int) -> Held:
 def cast_mean(mean: jax.Array, dtype: jnp.dtype) -> jax.Array:
     """Return a mean in the type of its statistic. That of counts, such as numbers of batches, is rounded."""
     return (mean if jnp.issubdtype(dtype, jnp.floating) else jnp.round(mean)).astype(dtype)
+
+
+def _clear_masks(sent: dict[str, jax.Array], initial: tuple[Statistic, ...]) -> dict[str, jax.Array]:
+    """Return statistics with zeros for the infinities that they have had from the start."""
+    masks = {one.name: one.array for one in initial if mark_infinite(one.array).any()}
+    return sent | {name: jnp.where(sent[name] == mask, 0, sent[name]) for name, mask in masks.items()}
 
 
 def carrying(
@@ -74,7 +80,7 @@ def carrying(
         sent = commits.message
         inner = server.update(commits._replace(message=sent.rule), state.rule, center)
         norm = norms(sent.rule) if inner.norm is None else inner.norm
-        norm = jnp.where(jnp.isfinite(norms(sent.statistics)), norm, jnp.nan)
+        norm = jnp.where(jnp.isfinite(norms(_clear_masks(sent.statistics, statistics))), norm, jnp.nan)
         counts = sent.given & jnp.isfinite(norm)
         row, following = commits.worker, None
         if recent:
@@ -96,7 +102,7 @@ def carrying(
             if state.share is None:
                 mean = jnp.sum(jnp.where(weight, latest, 0), axis=0) / jnp.sum(counts)
             else:
-                mean = jnp.average(latest, axis=0, weights=counts * state.share)
+                mean = jnp.average(jnp.where(weight, latest, 0), axis=0, weights=counts * state.share)
             mean = cast_mean(mean, latest.dtype)
             if jnp.issubdtype(latest.dtype, jnp.integer):  # a constant may have more bits than a float32
                 mean = jnp.where(jnp.all(latest == latest[0], axis=0), latest[0], mean)

@@ -30,4 +30,4 @@ def with_state(experiment: Experiment, center: dict[str, np.ndarray]) -> dict[st
             unnamed(center, like), state, statistics.batches(data, experiment.budget.batch_size), learnt or None
         )
     lacking = {name: np.asarray(leaf) for name, leaf in weights.of_state(state).items() if name not in center}
-    return {**center, **lacking}
+    return weights.restore_infinities({**center, **lacking})

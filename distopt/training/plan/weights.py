@@ -9,18 +9,21 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
+from distopt.adapters.infinities import HELD, join_infinities, split_infinities
 from distopt.errors import ConfigError, listed
 from distopt.rules import Params
+from distopt.runs.recorder import is_spoilt
 from distopt.system.files.npz import read_arrays
 from distopt.system.files.untrusted import BROKEN, need, reason, regular
 from distopt.tasks import ModelState, Task
 from distopt.training.pipeline.statistics import KEPT_AVERAGE, STATE, put
-from distopt.trees import is_key, paths, unnamed
+from distopt.trees import is_key, mark_infinite, paths, unnamed
 
 Weights = Mapping[str, np.ndarray]
 NAMED = 3  # arrays that a message names
 SOURCES = "give the folder of a run that has ended, or a safetensors file"
 REMEDY = "set the model and data that these weights were trained with"
+HOLDING = f"{STATE}{HELD}/"  # before the name of a parameter, for its infinities
 PICKLES = (".pt", ".pth", ".bin", ".pkl", ".pickle", ".ckpt")
 
 
@@ -28,6 +31,22 @@ def of_state(state: ModelState) -> dict[str, Any]:
     """Return the numeric leaves of a model state under the names that they are saved by."""
     leaves = zip(paths(state), jax.tree.leaves(state), strict=True)
     return {f"{STATE}{name}": leaf for name, leaf in leaves if not is_key(leaf)}
+
+
+def list_infinite(task: Task) -> set[str]:
+    """Return the names of the saved arrays in which an infinity is no fault, because the model starts with one."""
+    names = {f"{STATE}{name}" for name in task.infinite}
+    params = {name.removeprefix(HOLDING) for name in names if name.startswith(HOLDING)}
+    return names | params | {f"{KEPT_AVERAGE}{name}" for name in params}
+
+
+def restore_infinities(arrays: Weights) -> dict[str, np.ndarray]:
+    """Return the arrays to save, in which parameters have the infinities that the model state holds for them."""
+    restored = dict(arrays)
+    for name, array in arrays.items():
+        if (held := arrays.get(HOLDING + name.removeprefix(KEPT_AVERAGE))) is not None:
+            restored[name] = join_infinities(array, held, np)
+    return restored
 
 
 def applied(weights: Weights, params: Params, state: ModelState) -> tuple[Params, ModelState]:
@@ -101,11 +120,11 @@ def fitted(arrays: Weights, task: Task, members: int | None = None) -> dict[str,
         lacks = f"lacks the model's {listed(missing, NAMED)}" if missing else ""
         has = f"has {listed(strange, NAMED)}, which the model has not" if strange else ""
         raise ValueError(f"{', and '.join(filter(None, (lacks, has)))}; {REMEDY}")
-    found = {}
+    found, infinite = {}, list_infinite(task)
     for name, array in arrays.items():
         like = (trained | kept)[name]
         shape = like.shape if members is None else (members, *like.shape)
-        if not (jnp.issubdtype(array.dtype, jnp.number) or array.dtype == bool) or not np.isfinite(array).all():
+        if not (jnp.issubdtype(array.dtype, jnp.number) or array.dtype == bool) or is_spoilt(array, name in infinite):
             raise ValueError(f"{name} holds other values than finite numbers; give weights of a run that has converged")
         if name in kept and array.shape == like.shape:
             array = np.broadcast_to(array, shape)
@@ -116,4 +135,7 @@ def fitted(arrays: Weights, task: Task, members: int | None = None) -> dict[str,
             why = whole if array.shape[1:] == shape else REMEDY
             raise ValueError(f"{name} has the shape {array.shape}, in the model {shape}; {why}")
         found[name] = array.astype(like.dtype, copy=False)
+    for name in infinite & trained.keys():
+        if mark_infinite(found[name]).any():
+            found[name], found[HOLDING + name] = split_infinities(found[name], np)
     return found

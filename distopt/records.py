@@ -74,7 +74,8 @@ class Metric(NamedTuple):
     unit: str = ""
     format: str = ".4f"  # of the value in words
     vanishes: bool = False  # its best value is 0, so that axes are logarithmic
-    guessed: bool = False  # nobody has stated `better`
+    guessed: bool = False  # an earlier release has guessed `better` for a stored run
+    is_directed: bool = True  # False: nobody has stated `better`, so nothing may depend on it
 
     @property
     def sign(self) -> int:

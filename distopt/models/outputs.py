@@ -1,6 +1,7 @@
 """Models that return probabilities, or one output for two classes. Losses and predictions take a logit per class.
 
-The last activation is found by tracing, which computes nothing and gives the same answer in every process.
+The last activation is found by tracing, which computes nothing and gives the same answer in every process. For
+probabilities that are made in another way, a probe sets `adapter.found_probabilities`.
 """
 
 from collections.abc import Callable, Sequence
@@ -14,6 +15,7 @@ from distopt.adapters.frameworks import ModelRequest
 from distopt.errors import ConfigError
 from distopt.rules import Params
 from distopt.tasks import Batch, Key, ModelState, Task, classes, labels, numbers, tokens
+from distopt.tasks.classes import FLOOR
 
 #: the standard measures, which take an output for each class, and what they minimize
 LOSSES: dict[Callable[..., Any], str] = {
@@ -24,7 +26,6 @@ LOSSES: dict[Callable[..., Any], str] = {
 }
 POSITIVE_CLASS = "positive class"  # the note of a model with one output for two classes
 UNREACHABLE = "cannot reach targets standardized to mean 0"
-FLOOR = 1e-30  # of a probability, so that its logarithm has a finite gradient
 INVERSES: dict[str, Callable[[jax.Array], jax.Array]] = {
     "softmax": lambda p: jnp.log(jnp.maximum(p, FLOOR)),
     "sigmoid": lambda p: jnp.log(jnp.maximum(p, FLOOR)) - jnp.log(jnp.maximum(1 - p, FLOOR)),
@@ -50,12 +51,12 @@ def as_logits(task: Task, name: str, request: ModelRequest) -> Task:
     task = task.noting(loss=LOSSES[task.measure])
     in_eval, in_training = _trace_outputs(task, request, training=False), _trace_outputs(task, request, training=True)
     activations = {False: in_eval.activation, True: in_training.activation}  # by whether it trains
-    if request.adapter.outputs != "auto":
-        is_bounded = request.adapter.outputs == "probabilities" and task.measure is not numbers.measure
+    if request.adapter.outputs != "auto" or request.adapter.found_probabilities:
+        is_bounded = request.adapter.outputs != "logits" and task.measure is not numbers.measure
         activations = dict.fromkeys(activations, "softmax" if is_bounded else "")
     if task.measure is numbers.measure:
         bounded = f"the model ends in a {activations[False]}, and {UNREACHABLE}"
-        return task.noting(f"dataset.kind=numbers: {bounded}; remove it") if activations[False] else task
+        return task.with_faults(f"with dataset.kind=numbers {bounded}; remove it") if activations[False] else task
 
     task = task.noting(outputs="probabilities" if activations[False] else "logits")
     has_single_output = request.is_binary and bool(in_eval.shape) and tuple(in_eval.shape[1:]) in ((), (1,))

@@ -27,6 +27,8 @@ from distopt.system.torch_version import describe_outdated_torch
 from distopt.tasks import Task
 from distopt.tasks.converted import Converted
 
+UNUSED_ARGUMENT = "unused argument"  # the note of a module that could take the labels
+
 
 class ProbeFailure(NamedTuple):
     """Why a convention does not work. It holds no exception, whose frames would keep a module alive."""
@@ -61,7 +63,8 @@ def adapt_module(name: str, module: UserModule, request: ModelRequest) -> Task |
         framework: Framework = resolve_name(module.framework)(request)
         conventions = list_conventions(module, request, framework.has_channels_first)
         result = probe_conventions(framework, module, conventions)
-        return result.model.noting(*_list_warnings(result, module, request), **_describe_convention(result))
+        notes = _describe_convention(result) | _describe_unused_argument(result, module)
+        return result.model.noting(*_list_warnings(result, module, request), **notes)
 
 
 def _choose_containers(module: UserModule, request: ModelRequest) -> Containers:
@@ -267,16 +270,21 @@ def _describe_convention(result: ProbeResult) -> dict[str, str]:
 
 
 def _list_warnings(result: ProbeResult, module: UserModule, request: ModelRequest) -> list[str]:
-    """Return a warning if a module's `validation_step` is not used, or its argument for labels."""
+    """Return a warning if a module's `validation_step` is not used."""
     setup, name = result.convention.setup, module.module_type.__name__
     of_other_setup = [failure for failure in result.failures if failure.convention.setup is not setup]
     if of_other_setup and has_validation_step(module, request):
         problem = _explain_setup(of_other_setup, request)
         return [f"{name}: evaluations use training_step; with validation_step {problem}"]
-    if setup.loss or module.module_type.__module__.startswith("transformers."):  # whose loss is the same as distopt's
-        return []
+    return []
+
+
+def _describe_unused_argument(result: ProbeResult, module: UserModule) -> dict[str, str]:
+    """Return a note if a module has an argument for labels, and gets none."""
+    is_from_transformers = module.module_type.__module__.startswith("transformers.")  # whose loss is distopt's
+    if result.convention.setup.loss or is_from_transformers:
+        return {}
     for parameter in binding.parameters(module.module_type)[1:]:
         if parameter.name in binding.ARGUMENTS:
-            effect = f"so the run minimizes distopt's loss; to use its own, {binding.FUNCTION}"
-            return [f"{name}: is called without its argument {parameter.name}, {effect}"]
-    return []
+            return {UNUSED_ARGUMENT: parameter.name}
+    return {}

@@ -43,7 +43,7 @@ from distopt.training.checks.schedule_fit import ScheduleWatch
 from distopt.training.evaluation.constant_loss import compute_constant_loss
 from distopt.training.evaluation.optimum import known
 from distopt.training.evaluation.saving import with_state
-from distopt.training.plan import per_client, state_dict
+from distopt.training.plan import per_client, state_dict, weights
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import step_flops
 from distopt.training.plan.shapes import count_gradients
@@ -276,6 +276,8 @@ class ActiveRun:
         params, state = task.initial
         if jax.tree.leaves(state):  # else shapes suffice; drawing a large model takes several copies of it
             state = draw_initial_values(experiment)[1]
+            if not experiment.spec.recipe.has_local_statistics:  # which have an axis of workers
+                _, state = weights.applied(outcome.center, params, state)
         text = task.show(unnamed(outcome.center, params), state, jax.random.key(experiment.seed))
         if text is not None:
             write_atomically(self._recorder.folder / SHOWN, text.encode())

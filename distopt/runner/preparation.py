@@ -9,15 +9,17 @@ from omegaconf import DictConfig
 from rich.console import Console
 
 from distopt import config as configuration
-from distopt.config.recorded import adopt_stored_run
+from distopt.config.recorded import PROBABILITIES, adopt_stored_run
 from distopt.launchers import disk
 from distopt.launchers.forecast import fit_schedule
 from distopt.launchers.interface import is_virtual, load_launcher
 from distopt.runner.resume import Cut, extend, pick_up, require_same_inputs
+from distopt.settings import changed, flat
 from distopt.system import gpus
 from distopt.training import building
 from distopt.training.checks import contract, probes
 from distopt.training.checks.fidelity import require_faithful
+from distopt.training.checks.output_range import hides_probabilities
 from distopt.training.checks.runnable import require_runnable
 from distopt.training.checks.warnings import warnings_of
 from distopt.training.plan import module_device
@@ -79,11 +81,22 @@ def _build_first(config: Config, resources: ExitStack) -> Experiment:
     converted = experiment.problem.model.converted
     if converted and experiment.spec.execution.devices.is_sharded:
         resources.callback(converted.move_frozen, None)  # the next run may have other devices
-    return experiment
+    return _mend_outputs(experiment)
+
+
+def _mend_outputs(experiment: Experiment) -> Experiment:
+    """Return a new run whose model's outputs are taken for probabilities, if a probe shows that they are."""
+    problem = experiment.problem
+    with problem.model.choose_backend():
+        if experiment.spec.is_stored or not hides_probabilities(experiment):
+            return experiment
+    config = changed(experiment.config, {PROBABILITIES: True})
+    return building.build(config, problem.dataset, problem.weights, problem.model.converted)
 
 
 def _build_sibling(config: Config, first: Experiment) -> Experiment:
     """Build an experiment with the data of the first, and with its weights unless the seed draws them."""
+    config = changed(config, {PROBABILITIES: flat(first.config)[PROBABILITIES]})
     shares_weights = first.config["init_from"] and not first.problem.model.converted
     return building.build(config, first.problem.dataset, first.problem.weights if shares_weights else None)
 

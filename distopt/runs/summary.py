@@ -22,7 +22,7 @@ def metrics(info: Mapping[str, Any]) -> tuple[Metric, ...]:
     notes = info.get("adapter")
     if isinstance(notes, Mapping) and "reduction" in notes:  # of a user's loss; 0.4 did not record that it had guessed
         prefix = re.compile(f"^({AVERAGE}|{CLIENT_MEAN}|{WORST_TENTH})")
-        told = [{"guessed": describe_metric(prefix.sub("", each["name"])).guessed, **each} for each in told]
+        told = [{"guessed": not describe_metric(prefix.sub("", each["name"])).is_directed, **each} for each in told]
     return tuple(Metric(**{key: each[key] for key in Metric._fields if key in each}) for each in told)
 
 
@@ -97,7 +97,7 @@ def summarize(
         for metric in metrics(info):
             y = np.asarray(evals[metric.name][evals["split"] == split], float)
             values[f"{split}_{metric.name}_final"] = float(y[-1])
-            values[f"{split}_{metric.name}_best"] = convergence.best(y, metric.better)
+            values[f"{split}_{metric.name}_best"] = convergence.best(y, metric.better) if metric.is_directed else None
     if info.get("checkpoint_s"):
         values["checkpoint_s"] = info["checkpoint_s"]
     if CONSENSUS in evals and len(evals[CONSENSUS]):

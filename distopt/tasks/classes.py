@@ -8,6 +8,7 @@ from distopt.records import ACCURACY, LOSS
 from distopt.tasks import Batch, Sums, ratios
 
 METRICS = (ACCURACY, LOSS)
+FLOOR = 1e-30  # of a probability, so that its logarithm has a finite gradient
 SUMS = None  # those of the metrics
 finish = ratios
 

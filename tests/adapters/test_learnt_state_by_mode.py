@@ -8,6 +8,7 @@ import pytest
 
 import distopt
 from distopt.migrations.checkpoints import UPGRADED
+from distopt.runner.kept import SHOWN
 from distopt.training.pipeline import statistics
 from tests.launchers import checkpointed
 from tests.launchers.ray.interrupts import interrupt_at
@@ -100,7 +101,7 @@ def test_real_workers_bring_it_across_a_checkpoint(tmp_path, monkeypatch, method
     if method in (ROUNDS, MEETINGS):
         words += " epochs=6"
         with monkeypatch.context() as patch:
-            interrupt_at(patch, 40 if method == MEETINGS else 14)
+            interrupt_at(patch, 56 if method == MEETINGS else 14)
             stopped = distopt.run(words, output=tmp_path)
         assert stopped.status == "interrupted"
     assert_learnt(distopt.run(words, output=tmp_path))
@@ -124,3 +125,22 @@ def test_a_checkpoint_from_before_it_was_sent_resumes(monkeypatch, method):
     assert expected.center["state/own/steps"] > 0
     for name, array in expected.center.items():
         np.testing.assert_allclose(resumed.center[name], array, rtol=1e-6)
+
+
+class Favouring(nn.Module):
+    """Writes nothing but `a`, once it has trained."""
+
+    vocab_size: int
+
+    @nn.compact
+    def __call__(self, x, train):
+        favour = self.variable("own", "favour", jnp.zeros, self.vocab_size)
+        if train:
+            favour.value = 50 * jax.nn.one_hot(ord("a"), self.vocab_size)
+        return nn.Embed(self.vocab_size, self.vocab_size)(x) + favour.value
+
+
+def test_the_sample_text_is_written_with_it(tmp_path):
+    words = "launcher=sim dataset=pydoc dataset.context=4 optimizer=dpsgd workers=2 steps=1 evaluate.samples=8"
+    run = distopt.run(f"{words} model={__name__}:Favouring evaluate.points=1", output=tmp_path)
+    assert "a" * 20 in (run.folder / SHOWN).read_text()

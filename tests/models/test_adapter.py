@@ -17,8 +17,9 @@ from distopt.adapters.settings import Adapter
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.migrations.settings import completed
+from distopt.system.compiler import choose_hasty_options
 from distopt.training.building import build
-from distopt.training.checks import probes
+from distopt.training.checks import dependence, output_range, probes
 
 ENDS = {
     "logits": lambda z, train: z,
@@ -142,7 +143,7 @@ def test_a_packaged_network_computes_the_same_of_images_in_either_layout():
         task = models.build({"name": "cnn", "features": 2, "hidden": 8}, x.shape[1:], 2)
         return jax.jit(
             lambda x: task.forward(*task.init(jax.random.key(0)), (x,), None)[0],
-            compiler_options=probes.choose_hasty_options(),
+            compiler_options=choose_hasty_options(),
         )(x)
 
     np.testing.assert_allclose(outputs(np.moveaxis(x, -1, 1)), outputs(x), atol=1e-6)
@@ -174,7 +175,7 @@ def test_probabilities_of_zero_and_one_have_finite_gradients():
 
 
 def test_a_bounded_output_cannot_reach_standardized_targets():
-    assert "ends in a sigmoid" in task_of("Dense", (5,), 1, "numbers", end="sigmoid").warnings[0]
+    assert "ends in a sigmoid" in task_of("Dense", (5,), 1, "numbers", end="sigmoid").faults[0]
 
 
 def test_a_function_that_passes_its_keywords_on_is_no_factory():
@@ -206,16 +207,16 @@ def test_what_is_inferred_is_told_and_a_stored_run_keeps_what_it_had():
     ("words", "expected"),
     [
         ("Dense model.end=softmax", None),
-        ("Dense model.end=across", probes.MIXES),
-        ("Dense model.end=hidden", probes.NORMALIZED),
+        ("Dense model.end=across", dependence.MIXES),
+        ("Dense model.end=hidden adapter.outputs=logits", output_range.NORMALIZED),
         ("Dense model.end=hidden adapter.outputs=probabilities", None),
-        ("Dense adapter.outputs=probabilities", probes.UNNORMALIZED),
+        ("Dense adapter.outputs=probabilities", output_range.UNNORMALIZED),
         ("Dense adapter.channels=first", "has no effect"),
         ("Text model.shift=-1 dataset=pydoc dataset.context=8", None),
-        ("Text model.shift=1 dataset=pydoc dataset.context=8", probes.LEAKS),
+        ("Text model.shift=1 dataset=pydoc dataset.context=8", dependence.LEAKS),
     ],
 )
 def test_probes_find_what_is_wrong_and_nothing_else(words, expected):
-    found = probes.warnings(build(config_of(words)))
+    found = probes.warnings(build(config_of(f"{words} conversion_check=warn")))
     assert len(found) == bool(expected)
     assert all(expected in each for each in found)

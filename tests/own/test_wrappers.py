@@ -174,7 +174,7 @@ def test_a_refusal_names_what_the_server_of_a_region_lacks(worker):
 
 @pytest.mark.parametrize(
     ("part", "blend", "differs"),
-    [("layers", 0.5, True), ("noise", 0.5, True), ("noise", 0, False), ("steps", 0.5, False)],
+    [("layers", 0.5, True), ("noise", 0.5, False), ("noise", 0, False), ("steps", 0.5, False)],
 )
 def test_fragments_refuse_an_update_that_differs_on_a_flat_array(part, blend, differs):
     task = f"launcher=sim model=logistic steps=2 evaluate.points=1 optimizer=rules.py:rules optimizer.part={part}"

@@ -57,6 +57,5 @@ def test_sync_batch_norm_is_refused_with_several_workers(overrides):
     assert "SyncBatchNorm" not in str(warnings_of(alone))
 
 
-def test_batch_norm_warns_only_of_the_unused_loss():
-    (warning,) = list_warnings("normalized", f"model.synchronized=false {EAGER}")
-    assert "its file's loss is not used" in warning
+def test_batch_norm_gets_no_warning():
+    assert list_warnings("normalized", f"model.synchronized=false {EAGER}") == []

@@ -162,7 +162,8 @@ class Lit(torch.nn.Sequential):
 
 def test_the_driver_of_real_workers_probes_a_module():
     Path("lit.py").write_text(LIGHTNING)
-    ignored, mixed = probes.warnings(build(validate(compose(["model=lit.py", "launcher=ray", "workers=2"]))))
+    request = "model=lit.py launcher=ray workers=2 conversion_check=warn"
+    ignored, mixed = probes.warnings(build(validate(compose(request))))
     assert "ignores its training_step" in ignored
     assert "depends on the other samples" in mixed
 

@@ -9,10 +9,11 @@ from torch import nn
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.training.building import build
-from distopt.training.checks import probes
+from distopt.training.checks import dependence, output_range, probes
 from tests.pytorch import doubtful, dynamic
 
 DOUBTFUL = f"model={doubtful.__name__}"
+ACCEPTED = "conversion_check=warn"
 UNTRAINED = "require a gradient, but do not train: "
 #: the warning that each request gets in both executions
 EXPECTED = {
@@ -24,9 +25,9 @@ EXPECTED = {
     f"{DOUBTFUL}:Scaling model.how=alias": None,
     f"{DOUBTFUL}:Scaling model.how=constant": None,
     f"{DOUBTFUL}:Plain model.loss={doubtful.__name__}:with_criterion": f"{UNTRAINED}CRITERION of shape (3, 3),",
-    f"{DOUBTFUL}:Plain model.loss={doubtful.__name__}:weighted micro_batch_size=2": "changes its training",
-    f"{DOUBTFUL}:Clamping": probes.NORMALIZED,
-    f"{DOUBTFUL}:Mixing": probes.MIXES,
+    f"{DOUBTFUL}:Plain model.loss={doubtful.__name__}:weighted micro_batch_size=2 {ACCEPTED}": "changes its training",
+    f"{DOUBTFUL}:Clamping adapter.outputs=logits {ACCEPTED}": output_range.NORMALIZED,
+    f"{DOUBTFUL}:Mixing {ACCEPTED}": dependence.MIXES,
     f"{DOUBTFUL}:Hooking": None,
 }
 CLASSES = [name for name, each in vars(dynamic).items() if inspect.isclass(each) and issubclass(each, nn.Module)]

@@ -45,7 +45,8 @@ def join_warnings(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("model", ["Torch model.loss=./net.py:entropy", "Flax"])
 def test_a_rare_token_beyond_the_embedding(join_warnings, model):
-    assert "index 50 is out of bounds" in join_warnings(f"model=./net.py:{model} model.rows=50")
+    with pytest.raises(ConfigError, match="index 50 is out of bounds"):
+        join_warnings(f"model=./net.py:{model} model.rows=50")
     assert "out of" not in join_warnings(f"model=./net.py:{model}")
 
 

@@ -37,11 +37,12 @@ from distopt.analysis.goal import Goal
 from distopt.analysis.standings import Ranking
 from distopt.errors import ResultsError, listed
 from distopt.metrics import convergence, efficiency
+from distopt.migrations.directions import describe_guess
 from distopt.records import Metric
 from distopt.runs.results import Run
 from distopt.schema.costs import AXES, TIME, Axis
 from distopt.settings import TEXT, number, one_of, or_null, problem
-from distopt.tasks.metric_names import describe_guess, find_column
+from distopt.tasks.metric_names import ask_for_direction, find_column
 
 INTERVALS = ("te_target", "te_area", "difference", "se_target")
 OWN = (
@@ -168,6 +169,8 @@ def compare_runs(
         for each in groups
     ]
     reference = references.resolved(groups, reference)
+    if undirected := next((each for each, _ in chosen if not each.is_directed), None):
+        raise ResultsError(f"metric={undirected.name}: {ask_for_direction(undirected)}, to at least one of the runs")
     for guessed in dict.fromkeys(each for each, _ in chosen if each.guessed):
         warnings.warn(f"{describe_guess(guessed)}, to at least one of the runs", stacklevel=1)
     rows = [_rows(each, reference, target, *pair) for each, pair in zip(groups, chosen, strict=True)]
@@ -213,8 +216,9 @@ def choose(runs: Sequence[Run], metric: str | None, split: str | None) -> tuple[
     if split is None:
         split = "validation" if any((run.columns["split"] == "validation").any() for run in runs) else "train"
     evaluated = sorted(runs, key=lambda run: not run.evaluations)  # these know best what there is
-    known = {each.name: each for run in reversed(evaluated) for each in run.all_metrics}
-    known |= {each.name: each for run in reversed(evaluated) for each in run.all_metrics if not each.guessed}
+    recorded = [each for run in reversed(evaluated) for each in run.all_metrics]
+    surest_last = sorted(recorded, key=lambda each: (each.is_directed, not each.guessed))
+    known = {each.name: each for each in surest_last}
     primary = evaluated[0].metrics[0]
     return (primary if metric is None else known[metric]), split
 

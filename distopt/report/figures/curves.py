@@ -182,7 +182,7 @@ def _choose_panels(runs: Sequence[Run], names: Sequence[str] | None, x: Axis) ->
     for name in names or ():
         if name not in known:
             is_evaluated = name not in PROGRESS and any(name in run.columns for run in runs)
-            panels[Metric(name, guessed=True)] = splits if is_evaluated else [LOGGED]
+            panels[Metric(name, is_directed=False)] = splits if is_evaluated else [LOGGED]
     return {metric: own for metric, own in panels.items() if _has_values(runs, {metric: own}, x)}
 
 

@@ -26,6 +26,11 @@ def select_evaluated(runs: Sequence[Run], names: Sequence[str]) -> list[str]:
     return [name for name in names if name in columns]
 
 
+def has_direction(runs: Sequence[Run], name: str) -> bool:
+    """Return whether some run knows if higher or lower is better for a metric."""
+    return any(metric.is_directed for run in runs for metric in run.all_metrics if metric.name == name)
+
+
 def resolve_setting(comparison: Comparison, runs: Sequence[Run], x: str) -> str | None:
     """Return the key of the setting that x names; None if it is only a measure of progress, such as time.
 

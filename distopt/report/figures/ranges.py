@@ -51,7 +51,7 @@ def find_limits(runs: Sequence[Run], metric: Metric, splits: Sequence[str]) -> L
     """Return limits near the untrained model's value, which also hold the final value of every stable run."""
     stable = [run for run in runs if run.finished and not is_unstable(run)]
     curves = [costs for split in splits for costs in _read_costs(stable, metric, split)]
-    if not curves or metric.guessed:
+    if not curves or metric.guessed or not metric.is_directed:
         return UNLIMITED
     worst = max(max(costs.y[0], costs.y[-1]) for costs in curves)
     best = min(costs.y.min() for costs in curves)
@@ -72,7 +72,7 @@ def find_focus(configurations: Sequence[Configuration], metric: Metric, split: s
     """Return limits that hold the target, and most of each contender's best stable curve on each workload."""
     runs = [run for configuration in configurations for run in configuration.runs]
     leaders = _select_leading_curves(configurations, select_stable(runs), metric, split)
-    if not leaders or metric.guessed:
+    if not leaders or metric.guessed or not metric.is_directed:
         return UNLIMITED
     early_costs = [np.interp(EARLY * costs.x[-1], *costs) for costs in leaders]
     progress = max(costs.y[0] - costs.y.min() for costs in leaders)

@@ -17,7 +17,7 @@ from distopt.runs.schema import are_metrics
 from distopt.schema.costs import refuse_cost
 from distopt.settings import flat
 from distopt.tasks import Task
-from distopt.tasks.metric_names import find_column
+from distopt.tasks.metric_names import ask_for_direction, find_column
 from distopt.training.checks.faults import list_known_faults, refuse_or_warn
 from distopt.training.checks.support import conflicts, require
 from distopt.training.plan import per_client
@@ -246,6 +246,8 @@ def _unknown_goals(spec: RunSpec, task: Task, optimizer: DistributedOptimizer) -
     compared = find_column(evaluation.compared or task.evaluated[0].name, metrics)
     if compared not in metrics:
         return [f"metric={compared}: no such metric, model={spec.inputs.model.name} has {', '.join(metrics)}"]
+    if not (metrics[compared].is_directed or spec.is_stored):
+        return [f"metric={compared}: {ask_for_direction(metrics[compared])}"]
     if split_prefix(compared)[1] == ACCURACY.name and (evaluation.target or 0) > 1:
         return [f"target={evaluation.target:g}: an accuracy is at most 1, for example 0.95"]
     if not stop.targets:
@@ -255,9 +257,12 @@ def _unknown_goals(spec: RunSpec, task: Task, optimizer: DistributedOptimizer) -
     problems = []
     for target in stop.targets:
         is_named = target.key == "stop.target"
-        if (find_column(target.metric, metrics) if is_named else target.metric) not in metrics:
+        column = find_column(target.metric, metrics) if is_named else target.metric
+        if column not in metrics:
             asked = f"stop.metric={target.metric}" if is_named else target.key
             problems.append(f"{asked}: no such metric, model={spec.inputs.model.name} has {', '.join(metrics)}")
+        elif not metrics[column].is_directed:
+            problems.append(f"stop.metric={target.metric}: {ask_for_direction(metrics[column])}")
         elif target.metric == ACCURACY.name and target.value > 1:
             problems.append(f"{target.key}={target.value:g}: an accuracy is at most 1, for example 0.95")
     return problems

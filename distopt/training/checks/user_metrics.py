@@ -1,7 +1,6 @@
-"""Warnings of a user's metrics: a guessed direction that decides something, or values that are approximate."""
+"""Warnings of a user's metrics whose values are approximate."""
 
 from distopt.datasets.dataset import length
-from distopt.tasks.metric_names import describe_guess
 from distopt.training.evaluation import whole_split
 from distopt.training.evaluation.splits import select_evaluated
 from distopt.training.plan import per_client
@@ -11,22 +10,7 @@ REMEDY = "for an exact value, return the means that it is made of as metrics, su
 
 
 def list_warnings(experiment: Experiment) -> list[str]:
-    """Return all of them."""
-    return _warn_of_directions(experiment) + _warn_of_approximations(experiment)
-
-
-def _warn_of_directions(experiment: Experiment) -> list[str]:
-    spec = experiment.spec
-    optimizer = experiment.method.optimizer
-    ranked = [goal.metric for goal in experiment.evaluation.goals]
-    has_best_member = optimizer.result and optimizer.result.members
-    has_worst_replica = optimizer.peers and spec.limits.evaluation.of_replicas
-    if has_best_member or has_worst_replica or per_client.wanted(spec, optimizer):
-        ranked += experiment.problem.model.metrics
-    return [describe_guess(metric) for metric in dict.fromkeys(ranked) if metric.guessed]
-
-
-def _warn_of_approximations(experiment: Experiment) -> list[str]:
+    """Return a warning for each metric that may be no mean, and is averaged over parts of a split."""
     data, task = experiment.problem.dataset, experiment.problem.model
     if data is None or not whole_split.list_user_metrics(experiment):
         return []

@@ -256,11 +256,14 @@ class Evaluator:
         return metrics
 
     def _with_best(self, measured: dict[str, Any]) -> dict[str, Any]:
-        """Replace the members' metrics by the best of each; these are also the ensemble's if it has none of its own."""
-        best = {}
-        for name, better, *_ in self._task.metrics:
-            members = measured.pop(f"{MEMBER}{name}")
-            best[name] = members.min() if better == "lower" else members.max()
+        """Replace the members' metrics by the best of each; these are also the ensemble's if it has none of its own.
+
+        A metric without a direction is that of the member with the lowest loss.
+        """
+        best, lowest_loss = {}, np.argmin(measured[f"{MEMBER}{LOSS.name}"])
+        for metric in self._task.metrics:
+            members = measured.pop(f"{MEMBER}{metric.name}")
+            best[metric.name] = members[np.argmin(metric.sign * members) if metric.is_directed else lowest_loss]
         return best | measured | {f"{BEST_MEMBER}{name}": value for name, value in best.items()}
 
 

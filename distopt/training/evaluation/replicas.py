@@ -95,10 +95,12 @@ class Replicas:
             measured: the metrics by name, arrays of shape (n,); None gives NaN.
         """
         found: dict[str, float] = {}
-        for name, better, *_ in self._metrics:
+        for metric in self._metrics:
+            name = metric.name
             values = np.array(np.nan) if measured is None else measured[name]
             found[f"{MEAN_REPLICA}{name}"] = float(values.mean())
-            found[f"{WORST_REPLICA}{name}"] = float(values.max() if better == "lower" else values.min())
+            worst = values.max() if metric.better == "lower" else values.min()
+            found[f"{WORST_REPLICA}{name}"] = float(worst) if metric.is_directed else np.nan
         return found
 
 

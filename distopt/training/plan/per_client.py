@@ -101,8 +101,9 @@ class PerClient:
     def columns(self, split: str, params: Params, state: ModelState, data: Iterable[Batch]) -> dict[str, float]:
         """Return of each metric the mean over the clients that have a value, and that over their worst tenth."""
         table, found = self.table(split, params, state, data), {}
-        for name, better, *_ in self._task.metrics:
+        for metric in self._task.metrics:
+            name = metric.name
             values = table[name][~np.isnan(table[name])]
             found[f"{CLIENT_MEAN}{name}"] = float(values.mean()) if len(values) else math.nan
-            found[f"{WORST_TENTH}{name}"] = worst_tenth(values, better)
+            found[f"{WORST_TENTH}{name}"] = worst_tenth(values, metric.better) if metric.is_directed else math.nan
         return found

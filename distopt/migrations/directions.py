@@ -1,0 +1,25 @@
+"""Runs up to 0.11, which guessed from a metric's name whether higher is better, and stored that guess."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from distopt.records import Metric
+from distopt.settings import changed, flat
+
+SETTINGS = {"higher": "evaluate.maximize", "lower": "evaluate.minimize"}
+
+
+def describe_guess(metric: Metric) -> str:
+    """Return the warning about a comparison by a guessed direction."""
+    name = metric.name
+    remedy = f"add 'evaluate.maximize=[{name}]' if higher is better, or 'evaluate.minimize=[{name}]' if lower is"
+    return f"that {metric.better} {name} is better is only a guess of an earlier release; {remedy}"
+
+
+def keep_guess(config: Mapping[str, Any], metric: Metric) -> Mapping[str, Any]:
+    """Return the configuration that continues a run, with the direction in which that has approached its target."""
+    settings, name = flat(config), metric.name
+    if not metric.guessed or any(name in settings[key] for key in SETTINGS.values()):
+        return config
+    key = SETTINGS[metric.better]
+    return changed(config, {key: [*settings[key], name]})

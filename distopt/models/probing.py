@@ -4,7 +4,6 @@ import math
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
-from dataclasses import replace
 from functools import cache, partial
 from pkgutil import resolve_name
 from typing import Any, NamedTuple
@@ -89,11 +88,10 @@ def _try_containers(module: UserModule, request: ModelRequest, containers: Conta
         return made
 
     for convention in list_conventions(module, request, framework.has_channels_first):
-        setup = replace(convention.setup, is_tentative=True)
         with suppress(Exception):  # code of others may fail in any way
-            builder = module.bind_arguments(setup)
+            builder = module.bind_arguments(convention.setup)
             watched = builder._replace(build=partial(construct, builder))
-            _probe_convention(framework, watched, replace(convention, setup=setup))
+            _probe_convention(framework, watched, convention)
             return Progress.WORKS
     return progress
 

@@ -20,7 +20,8 @@ LOCK = RLock()  # global generators belong to all threads, and a user's data set
 UNSEEDED = (
     "two builds with the same seed differ, so runs start from different weights and cannot be replayed; draw from the "
     "framework, np.random or random, or make your generator where it is used, as "
-    "np.random.default_rng(np.random.randint(2**31))"
+    "np.random.default_rng(np.random.randint(2**31)). An operation that does not round alike each time, such as "
+    "torch.linalg.lstsq, has the same effect, but changes only the last digits"
 )
 
 

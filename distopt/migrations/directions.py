@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from distopt.records import Metric
+from distopt.schema.spelling import spell_remedy
 from distopt.settings import changed, flat
 
 SETTINGS = {"higher": "evaluate.maximize", "lower": "evaluate.minimize"}
@@ -12,7 +13,8 @@ SETTINGS = {"higher": "evaluate.maximize", "lower": "evaluate.minimize"}
 def describe_guess(metric: Metric) -> str:
     """Return the warning about a comparison by a guessed direction."""
     name = metric.name
-    remedy = f"add 'evaluate.maximize=[{name}]' if higher is better, or 'evaluate.minimize=[{name}]' if lower is"
+    maximize, minimize = spell_remedy("evaluate.maximize", [name]), spell_remedy("evaluate.minimize", [name])
+    remedy = f"add {maximize} if higher is better, or {minimize} if lower is"
     return f"that {metric.better} {name} is better is only a guess of an earlier release; {remedy}"
 
 

@@ -11,6 +11,7 @@ from distopt import plugins
 from distopt.adapters import binding
 from distopt.datasets import Dataset
 from distopt.models.probing import UNUSED_ARGUMENT
+from distopt.schema.spelling import spell_remedy
 from distopt.settings import changed
 from distopt.tasks import Task
 from distopt.training.checks.probed_model import TOLERANCE, Findings, ProbedModel, draw_batches, fits_in_memory
@@ -45,7 +46,8 @@ def _list_candidates(experiment: Experiment) -> list[tuple[dict[str, Any], str, 
         for name, it in vars(plugins.module_of(file[0], choice.label)).items():
             if "loss" in name and inspect.isfunction(it) and [*inspect.signature(it).parameters][1:2] == ["batch"]:
                 named = f"{file[0]}:{name}"
-                candidates.append(({"model.loss": named}, f"its file's {name} is not used", f"add model.loss={named}"))
+                remedy = f"add {spell_remedy('model.loss', named)}"
+                candidates.append(({"model.loss": named}, f"its file's {name} is not used", remedy))
     return candidates
 
 

@@ -72,7 +72,7 @@ class Evaluator:
         result = experiment.method.optimizer.result
         self._ensemble = result is not None and result.members
         self._carried = experiment.method.optimizer.carried
-        self._averages = experiment.spec.recipe.average is not None
+        self._averages = experiment.spec.limits.evaluation.of_average
         self._gossip = bool(experiment.method.optimizer.peers)
         self._each = bool(self._carried and self._carried.each) and not (self._ensemble or self._gossip)
         refreshes = bool(model_state) and statistics.are_recomputed(experiment.config, task)

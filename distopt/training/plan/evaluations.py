@@ -45,7 +45,7 @@ def index_metrics(spec: RunSpec, task: Task, optimizer: DistributedOptimizer) ->
     prefixes = [""]
     if optimizer.result and optimizer.result.members:
         prefixes += [*(prefix for prefix, _ in task.combine), BEST_MEMBER]
-    if spec.recipe.average:
+    if spec.limits.evaluation.of_average:
         prefixes += [f"{AVERAGE}{prefix}" for prefix in prefixes]
     if optimizer.peers and spec.limits.evaluation.of_replicas:
         prefixes += REPLICAS
@@ -72,7 +72,8 @@ class EvaluationPlan(NamedTuple):
     @property
     def metrics(self) -> tuple[Metric, ...]:
         """What summaries and figures show: the metrics of the task, of an average of the center, and of the clients."""
-        of_average = [metric.add_prefix(AVERAGE) for metric in self.model.metrics if self.spec.recipe.average]
+        has_average = self.spec.limits.evaluation.of_average
+        of_average = [metric.add_prefix(AVERAGE) for metric in self.model.metrics if has_average]
         of_clients = per_client.metrics_of(self.spec, self.optimizer, self.model.metrics)
         return *self.model.evaluated, *of_average, *of_clients
 

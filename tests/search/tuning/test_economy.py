@@ -98,12 +98,14 @@ def test_workloads_share_an_executor_unless_they_need_other_processes():
 RIVALS = "launcher=sim optimizer=agn,downpour optimizer.window=1 model=logistic workers=2 steps=150 target=0.7"
 
 
-def test_all_runs_that_share_programs_keep_the_average_and_share_the_data(tmp_path, monkeypatch):
+def test_only_whole_final_runs_evaluate_the_average_which_all_programs_keep(tmp_path, monkeypatch):
     reads, read = [], loading.load_dataset
     monkeypatch.setattr(loading, "load_dataset", lambda *given: reads.append(given) or read(*given))
     tune([*RIVALS.split(), "trials=1", "seeds=1", "final_seeds=1", f"output={tmp_path}"])
     runs, _ = load_all([tmp_path])
     assert {run.config["evaluate"]["average"] for run in runs} == {"polynomial"}
+    parts = {(run.config["held_out"], "average_accuracy" in run.columns) for run in runs}
+    assert parts == {("validation", False), ("test", True)}
     (pilot,) = (run for run in runs if run.config["evaluate"]["start"] is None)
     assert len(pilot.evals) == 2 * 5
     assert len(reads) == 1

@@ -14,7 +14,7 @@ import jax.numpy as jnp
 import numpy as np
 
 from distopt.system.files import digest
-from distopt.tasks.alignment import ALIGNMENT, aligned  # noqa: F401
+from distopt.tasks.alignment import aligned
 from distopt.tasks.torch_modules import EagerModule, ExportedModule
 
 Arrays = Mapping[str, np.ndarray]

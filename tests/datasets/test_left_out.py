@@ -158,3 +158,9 @@ def test_a_tuning_lists_what_it_leaves_out(capsys):
     words = "launcher=sim model=logistic dataset.file=t.csv workers=1 steps=2 trials=1 seeds=1 final_seeds=2"
     assert main(["tune", *words.split(), "optimizer=sequential", "processes=1"]) == 0
     assert "".join(capsys.readouterr()).count("left out: code (the label once more)") == 1
+
+
+@pytest.mark.parametrize("row", range(4))
+def test_a_copy_is_verified_on_the_rows_outside_the_sample(row, monkeypatch):
+    monkeypatch.setattr(leaks, "ROWS", 60)
+    assert read(SORTED.assign(other=np.where(np.arange(ROWS) == row, 1, CODES))).shape == (3,)

@@ -160,7 +160,7 @@ def test_a_tuning_lists_what_it_leaves_out(capsys):
     assert "".join(capsys.readouterr()).count("left out: code (the label once more)") == 1
 
 
-@pytest.mark.parametrize("row", range(4))
+@pytest.mark.parametrize("row", range(0, 100, 20))
 def test_a_copy_is_verified_on_the_rows_outside_the_sample(row, monkeypatch):
     monkeypatch.setattr(leaks, "ROWS", 60)
     assert read(SORTED.assign(other=np.where(np.arange(ROWS) == row, 1, CODES))).shape == (3,)

@@ -15,11 +15,15 @@ PAGE = (ROOT / "docs" / "architecture.md").read_text(encoding="utf-8")
 RULES = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["tool"]["importlinter"]["contracts"]
 
 
-def test_the_floors_of_the_page_are_those_that_are_checked() -> None:
-    table = PAGE.partition("## Layers")[2].partition("## The path")[0]
-    told = [re.findall(r"`(\w+)`", row.split("|")[1]) for row in table.splitlines() if row.startswith("| `")]
+def test_the_picture_has_the_order_of_the_layers_that_are_checked() -> None:
     (layers,) = [contract["layers"] for contract in RULES if contract["id"] == "layers"]
-    assert [sorted(floor) for floor in told] == [sorted(layer.split(" | ")) for layer in layers]
+    depths = {name: depth for depth, layer in enumerate(layers) for name in layer.split(" | ")}
+    picture = PAGE.partition("```text")[2].partition("```")[0]
+    pictured = []
+    for packages in re.findall(r"^ \w+ +((?:\w+, )*\w+)", picture, re.MULTILINE):
+        pictured += [depths[name] for name in packages.split(", ")]
+    assert len(pictured) > 20
+    assert pictured == sorted(pictured)
 
 
 PATHS = sorted(set(re.findall(r"`((?:distopt|conf|docs|scripts|tests)/[^`]*)`", PAGE)))

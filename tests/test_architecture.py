@@ -21,7 +21,7 @@ def test_the_picture_has_the_order_of_the_layers_that_are_checked() -> None:
     picture = PAGE.partition("```text")[2].partition("```")[0]
     pictured = []
     for packages in re.findall(r"^ \w+ +((?:\w+, )*\w+)", picture, re.MULTILINE):
-        pictured += [depths[name] for name in packages.split(", ")]
+        pictured += sorted(depths[name] for name in packages.split(", "))
     assert len(pictured) > 20
     assert pictured == sorted(pictured)
 

@@ -370,9 +370,7 @@ class Sweep:
     def _print_data(self, run: "Run") -> None:
         """Print how a run in another process has read the user's data, and what it has left out."""
         for line in run.info.get("data", ()):
-            if line not in self._said:
-                self._said.add(line)
-                self._say(line)
+            self._say_once(line)
 
     def _print_warnings(self, label: str, run: "Run") -> None:
         """Print the new warnings of a run: those about its result, and all of a run in another process."""

@@ -249,7 +249,7 @@ def _list_switches(wrapped: Wrapped) -> list[tuple[dict[str, Any], bool]] | None
     layers = dict(wrapped.module.named_modules())
     if any(getattr(layer.train, "__func__", None) is not torch.nn.Module.train for layer in layers.values()):
         return None
-    return [(vars(layer), name not in wrapped.eval_layers) for name, layer in layers.items()]
+    return [(layer.__dict__, name not in wrapped.eval_layers) for name, layer in layers.items()]
 
 
 def _read_gradient(tensor: torch.Tensor) -> np.ndarray:

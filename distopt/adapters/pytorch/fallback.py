@@ -85,6 +85,7 @@ class Trial:
         functions, observed = user_code.list_functions(wrapped), Observed()
         self._named = user_code.list_names(*functions)
         self.warnings: list[str] = []
+        self.state: list[str] = []
 
         with Float16Watch() as watch:
             self._outputs = self._observe_steps(observed)

@@ -137,7 +137,7 @@ def _walk_numbers(value: Any, names: set[str], depth: int) -> Iterator[int]:
     if isinstance(value, torch.Tensor):
         value = value.item() if is_variable(value) and value.numel() == 1 else None
     if isinstance(value, int | float | np.integer):
-        if abs(value) <= LATEST and value % 1 == 0:
+        if -LATEST <= value <= LATEST and value % 1 == 0:
             yield int(value)
     elif depth and isinstance(value, list | tuple | set | frozenset):
         for item in value:

@@ -34,7 +34,8 @@ def list_functions(wrapped: Wrapped) -> list[FunctionType]:
 
     functions: dict[FunctionType, None] = {}
     for value in pending:
-        function = inspect.unwrap(value) if isinstance(value, FunctionType | staticmethod | classmethod) else None
+        is_function = isinstance(value, FunctionType | staticmethod | classmethod)
+        function = inspect.unwrap(value) if is_function else None
         if not isinstance(function, FunctionType) or function in functions:
             continue
         if (function.__module__ or "").startswith(OTHERS):

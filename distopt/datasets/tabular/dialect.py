@@ -127,7 +127,7 @@ def _rows(lines: Sequence[str], sep: str, *, is_quoted: bool = True) -> dict[int
     """Return the tidy cells of the rows that have any, by the number of lines before each."""
     csv.field_size_limit(max(csv.field_size_limit(), LONGEST))
     prepared = [simplify_separators(line, sep) for line in lines]
-    quoting = csv.QUOTE_MINIMAL if is_quoted else csv.QUOTE_NONE
+    quoting: Any = csv.QUOTE_MINIMAL if is_quoted else csv.QUOTE_NONE
     reader = csv.reader(prepared, delimiter=simplify_separator(sep), skipinitialspace=True, quoting=quoting)
     found, before = {}, 0
     try:

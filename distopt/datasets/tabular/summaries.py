@@ -124,4 +124,4 @@ def _is_summary(row: np.ndarray, word: str, others: np.ndarray, earlier: _Statis
     is_sum = np.isclose(row, rest.total, rtol=SUM_ERROR, atol=0)
     is_partial_sum = (np.abs(row) > rest.largest) & (np.abs(row) >= PARTIAL * np.abs(rest.total))
     agreeing = np.count_nonzero((is_average | is_sum | is_partial_sum) & (rest.least < rest.most))
-    return 0 < np.count_nonzero(np.isfinite(row) & (rest.least < rest.most)) <= 2 * agreeing
+    return bool(0 < np.count_nonzero(np.isfinite(row) & (rest.least < rest.most)) <= 2 * agreeing)

@@ -56,8 +56,8 @@ def _try_loss(experiment: Experiment, settings: Mapping[str, Any]) -> bool | Non
     data, task = experiment.problem.dataset, experiment.problem.model
     if data is None or not fits_in_memory(task):
         return None
-    config = changed(experiment.config, {"model.precision": "float32", "init_from": None})
-    config = origin.pin_execution(config, "eager" if task.converted else None)  # which spares two conversions
+    afresh = changed(experiment.config, {"model.precision": "float32", "init_from": None})
+    config = origin.pin_execution(afresh, "eager" if task.converted else None)  # which spares two conversions
     try:
         usual, own = (origin.task_of(each, origin.sizes_of(each, data)) for each in (config, changed(config, settings)))
         if _list_shapes(usual) != _list_shapes(own):

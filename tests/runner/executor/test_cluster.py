@@ -145,7 +145,7 @@ def test_runs_that_were_stopped_together_resume_together_on_the_nodes(network, h
     assert len(runs_in(home / "groups")) == 4
     for cut in stopped:
         run = results.load(cut.folder)
-        assert (run.status, run.info["trained_together"], run.info["seed"]) == ("done", 2, cut.info["seed"])
+        assert (run.status, run.info["trained_together"], run.info["seed"]) == ("done", 4, cut.info["seed"])
         assert [entry["update"] for entry in run.info["resumed"]] == [cut.summary["updates"]]
         assert not checkpoints.exists(run.folder)
 

@@ -1,5 +1,7 @@
 """What the registry evaluates of a worker in rounds: its parameters, with its learnt state if the model has any."""
 
+from typing import Any
+
 from distopt.rules import DistributedOptimizer, Evaluated, Params
 from distopt.training.worker.state import WorkerState
 
@@ -11,4 +13,5 @@ def select_replica(rules: DistributedOptimizer, state: WorkerState) -> Params | 
 
 def make_initial_replica(rules: DistributedOptimizer, params: Params) -> Params | Evaluated:
     """Return the replica of a worker that has not trained, given its parameters or their shapes."""
-    return Evaluated(params, {one.name: one.array for one in rules.statistics}) if rules.statistics else params
+    learnt: dict[str, Any] = {one.name: one.array for one in rules.statistics}
+    return Evaluated(params, learnt) if learnt else params

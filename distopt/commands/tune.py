@@ -23,12 +23,12 @@ TRAINS = True
 HELP = "tune the hyperparameters of several optimizers with equal trial budgets, and compare them"
 ABOUT = """\
 settings of the tuning, anywhere among the overrides:
-  trials=30         settings to try for each optimizer, starting with its defaults
-  seeds=2           seeds for each trial
+  trials=60         the most settings to try for each optimizer, starting with its defaults
+  seeds=2           seeds for each trial; a close choice gets up to three times as many
   final_seeds=6     exactly so many new seeds report the chosen settings; default: 6, and up to 48 for open rivals
   searches=3        repeat the whole search, so that intervals cover its variance; default: 1
-  sampler_seed=0    the seed of the quasi-random trials
-  restarts=1        further starts of the coordinate search, from other trials than the best
+  sampler_seed=0    the seed of the sampler; it shifts the learning rates of the coordinate search
+  restarts=1        other starts than the best that get long strides, such as a second inner optimizer
   metric=accuracy   the held-out metric to optimize; default: the task's primary metric
   target=0.9        tune for the time to reach this value; 95% is a share of the reference's best
   cost=bytes        in place of the time: updates, samples, tokens, epochs, bytes or bytes_up
@@ -36,7 +36,7 @@ settings of the tuning, anywhere among the overrides:
   reference=adag    the baseline optimizer; default: the first
   processes=4       parallel processes in simulation, by default up to one per core
   address=auto      simulate on a Ray cluster, or HOST:PORT; with cpus_per_trial=1 and gpus_per_trial=1
-  sampler=tpe       the search: tpe, quasi_random or coordinate (default), which brackets the learning rate,
+  sampler=tpe       the search: tpe, quasi_random or coordinate (default), which brackets the step sizes,
                     crosses the other ranges in long strides, and refines the best setting
   pruner=halving    prune two thirds of the trials after 1/9 of the budget, and again after 1/3
 

@@ -147,9 +147,9 @@ def _describe_protocol(optimizers: int, workloads: Workloads) -> str:
     unsplit = ", ".join(workload.name for workload in workloads if workload.record.goal.reported_on == "validation")
     exception = f"; on {unsplit}, the validation half does both" if unsplit else ""
     return (
-        f"{name_count([optimizers], 'optimizer')} took part. On every workload each had {trials} per search, with "
-        f"{trial_seeds} per trial and {final_seeds} for the report. Where the metric is of held-out samples, one half "
-        f"of them chose the settings, and the other half reports them{exception}. "
+        f"{name_count([optimizers], 'optimizer')} took part. On every workload each had up to {trials} per search, "
+        f"with {trial_seeds} per trial and {final_seeds} for the report. Where the metric is of held-out samples, "
+        f"one half of them chose the settings, and the other half reports them{exception}. "
         f"A target counts as reached at time t if it holds until {HOLD} t."
     )
 

@@ -16,16 +16,14 @@ import numpy as np
 import pandas as pd
 
 from distopt.analysis.goal import Goal, Score
-from distopt.analysis.tuning.contest import rank_searches
 from distopt.analysis.tuning.tuned import Trial, Tuned
 from distopt.analysis.verdicts import Verdict
 from distopt.config import compose, validate
 from distopt.datasets.dataset import whole
 from distopt.metrics.looks import LOOKS
 from distopt.records import ACCURACY, LOSS
-from distopt.schema.overrides import NO_OVERRIDES, Overrides
-from distopt.search.tuning.contenders import Contender, build_contenders
-from distopt.search.tuning.final_stage import add_seeds
+from distopt.schema.overrides import Overrides
+from distopt.search.tuning.contenders import build_contenders
 from distopt.search.tuning.proposals import Proposer
 from distopt.search.tuning.scoring import Scorer, Task
 from distopt.search.tuning.search import Search
@@ -33,13 +31,13 @@ from distopt.search.tuning.settings import COORDINATE, Settings
 from distopt.search.tuning.starts import build_domain
 from distopt.system import process
 from distopt.training import building
-from scripts.regret.searches import QUIET
+from scripts.regret.searches import QUIET, decide_pair
 from scripts.tools import plain_training
 from scripts.tools.plain_training import Hyperparameters, Method
 
 STEPS, BATCH_SIZE, HIDDEN = 150, 16, 32  # of the MLP
 ADAM = Method(is_synchronous=True, has_adam=True)
-TRIALS = (12, 30)
+TRIALS = (12, Settings().trials)
 #: the true gap as a share of the final value, and the share of the worse method's runs that end untrained
 CASES = ((0.0, 0.0), (0.02, 0.0), (0.05, 0.0), (0.2, 0.0), (0.05, 0.1))
 FINAL_SEEDS = range(10**8, 10**8 + LOOKS[-1])  # which all copies share
@@ -142,8 +140,8 @@ def search_copies(problem: Problem, trials: int, count: int) -> Iterator[Tuned]:
         task = Task(contender, settings, problem.goal, number)
         scorer = CopyScorer(task, problem)
         search = Search(task, QUIET, scorer=scorer)
-        search.follow(Proposer(domain, problem.goal, search.trials).propose(settings.restarts, number))
-        chosen = search.select()
+        search.follow(Proposer(domain, problem.goal, search).propose(settings.restarts, number))
+        chosen = search.select(domain)
         assert chosen is not None
         (final,) = scorer.scores([chosen], FINAL_SEEDS, problem.goal, "test")
         yield search.tuned._replace(search=0, chosen=chosen, final=final)
@@ -160,15 +158,8 @@ def draw_verdict(copies: Sequence[Tuned], goal: Goal, case: tuple[float, float],
         value = untrained if random.random() < collapsed_share else (1 + goal.sign * gap) * worse.final[seed].value
         runs["worse"].append(worse.final[seed]._replace(value=value))
 
-    def extend(calls: Sequence[tuple[Task, Tuned, int]]) -> list[Tuned]:
-        added = [runs[tuned.label][LOOKS[0] : len(tuned.reported) + count] for _, tuned, count in calls]
-        return [tuned._replace(added=tuple(own)) for (_, tuned, _), own in zip(calls, added, strict=True)]
-
-    contest = []
-    for label, tuned in (("better", better), ("worse", worse)):
-        task = Task(Contender(label, NO_OVERRIDES, {}), Settings(), goal)
-        contest.append((task, tuned._replace(label=label, final=tuple(runs[label][: LOOKS[0]]))))
-    last = rank_searches(add_seeds([contest], extend)[0], goal).places[1]
+    pair = {"better": better, "worse": worse}
+    last = decide_pair({label: tuned._replace(final=tuple(runs[label])) for label, tuned in pair.items()}, goal)
     is_reversed = gap and last.name == "better" and last.gap.verdict is Verdict.BEHIND
     return "reversed" if is_reversed else str(last.gap.verdict)
 

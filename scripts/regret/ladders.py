@@ -98,7 +98,7 @@ def climb_ladder(
     task = Task(contender, entry.plan.question.settings, entry.plan.goal, number)
     select_curves = partial(library.select_curves, entry.method["optimizer"])
     (timing,) = entry.plan.timings.values()
-    bounds = Bounds(trials=entry.benchmark.trials, ratio=max(entry.benchmark.ratios))
+    bounds = Bounds(ratio=max(entry.benchmark.ratios))
     ladder = Ladder(task, entry.windows, timing, bounds, lambda task, _: CachedScorer(task, select_curves, IDEAL))
     while window := ladder.next_window:
         special_cases = []

@@ -50,7 +50,7 @@ def test_compare_gives_the_leaders_times_seeds_and_verdicts_of_the_command(name,
         assert times == pytest.approx({row["optimizer"]: row["time_to_target_s"] for row in advised})
         assert rows["seeds"].to_dict() == {row["optimizer"]: 6 * (row["basis"] == "measured") for row in advised}
         assert ("One worker leads" in statement) if "one worker" in name else (rows["seeds"] == 0).any()
-        assert set(best["notes"]) >= {note for note in advice["notes"] if "coarse search" in note} != set()
+        assert set(best["notes"]) >= {note for note in advice["notes"] if "on an ideal cluster" in note} != set()
         assert "lacks final runs" in read_output("compare out --table best --target 0.1"), "its clock is another"
     elif name != "sweep":
         assert times == pytest.approx(pd.read_csv("out/table.csv", index_col=0)["time_to_target_s"].to_dict())

@@ -6,10 +6,11 @@ import jax
 import numpy as np
 import pytest
 
-from scripts.regret import finals
+from scripts.regret import finals, rates
 from scripts.regret.curves import Curves, Problem, snap_to_grid
 from scripts.tools import plain_training as plain
 from scripts.tools.plain_training import Hyperparameters
+from tests.search.tuning.made_up import TIME, search
 
 
 @pytest.mark.parametrize("is_synchronous", [False, True])
@@ -46,3 +47,17 @@ def test_copies_on_a_quadratic_are_seldom_behind_and_a_collapsing_one_is_never_l
     equal, *_, collapsing = finals.measure_errors(copies, problem.goal, draws=10)
     assert equal["behind"] <= 0.1
     assert collapsing["level"] == 0
+
+
+def test_rates_count_the_verdicts_on_searches_with_known_times():
+    def make_search(seconds):
+        return search("", *(seconds * (1 + seed / 100) for seed in range(rates.SEEDS)), samples=10**6)
+
+    searches = {
+        "diloco": [make_search(1.0)],
+        "adag": [make_search(5.0), make_search(10.0)],
+        "diloco_high": [make_search(1.1), make_search(1.1), make_search(1.1), make_search(3.0)],
+    }
+    assert [row["regret"] for row in rates.list_regrets(searches, TIME)] == pytest.approx([1, 1, 2, 1.1, 1.1, 1.1, 3])
+    # Where ADAG should be 1.5 times as fast, its bad search is 1.33 times as slow.
+    assert [row["share"] for row in rates.measure_rates(searches, TIME, draws=1)] == [0.5, 0.75, 0.25, 0.25]

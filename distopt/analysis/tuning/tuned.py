@@ -71,6 +71,10 @@ class Tuned(NamedTuple):
         final = tuple(each._replace(folder=each.folder and PurePath(each.folder).name) for each in self.final)
         return self.portable._replace(final=final)
 
+    def list_best_first(self, goal: Goal) -> list[Trial]:
+        """Return the chosen trial, which more seeds may have decided, and then the others from the best on."""
+        return sorted(ranked(self.trials, goal), key=lambda trial: trial.setting != self.chosen)
+
     @classmethod
     def from_json(cls, stored: list[Any], labels: Known) -> "Tuned":
         """Return the search that JSON has turned into lists, and its label into one of the texts of `labels`."""

@@ -11,7 +11,6 @@ from distopt.analysis.comparison.compare import Comparison
 from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.standings import Ranking, Standings
 from distopt.analysis.tuning.result import TuningResult
-from distopt.analysis.tuning.tuned import ranked
 from distopt.metrics.statistics import UNKNOWN
 from distopt.records import ACCURACY
 from distopt.report.answer.caption import write_caption
@@ -128,7 +127,7 @@ def list_trials(tuning: TuningResult, names: Names) -> Iterator[tuple[str, list[
             number = f"search {search.search + 1}" if record.repetitions > 1 else ""
             title = ", ".join(filter(None, [names.name_contender(search.label), names.name_heading(workload), number]))
             rows = []
-            for trial in ranked(search.trials, record.goal):
+            for trial in search.list_best_first(record.goal):
                 scores = [text("", run.value) if run.ending == "scored" else run.ending for run in trial.scores]
                 mark = " (chosen)" if trial.setting == search.chosen else ""
                 rows.append((f"{trial.setting}{mark}", ", ".join(scores)))

@@ -29,15 +29,15 @@ from distopt.schema.overrides import Overrides
 from distopt.search.advice import crossover, ladder, on_ray, regime, targets
 from distopt.search.advice.baseline import Baseline
 from distopt.search.advice.measure import Measured, final_seeds
-from distopt.search.advice.one_window import select_searched
 from distopt.search.advice.plan import Plan
 from distopt.search.advice.timing import describe_servers
+from distopt.search.advice.window_starts import select_searched
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.journal import turn
 from distopt.search.tuning.remarks import audit_final_runs
 from distopt.system.files.rescue import retry_write
 
-COARSE = Finding("screening", None, "each method had one coarse search; distopt tune searches more thoroughly")
+SCREENING = Finding("screening", None, "the search ran on an ideal cluster; distopt tune searches on yours")
 
 
 def collect_advice(found: Measured) -> Advice:
@@ -46,7 +46,7 @@ def collect_advice(found: Measured) -> Advice:
     record, contenders = rank_measured(found)
     rows = advice.select_methods(contenders)
     easier = targets.table(found)
-    findings = [COARSE] if record.standings.is_contested else []
+    findings = [SCREENING] if record.standings.is_contested else []
     findings += _audit_search(found, record.standings, rows)
     findings += audit_final_runs(record)
     findings += advice.compare_leaders(easier, rows["optimizer"][0])

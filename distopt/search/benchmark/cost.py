@@ -8,6 +8,7 @@ from distopt.analysis.benchmark.searches import Attempt, Searched
 from distopt.runner.sweep import duration
 from distopt.search.advice.baseline import LABEL
 from distopt.search.advice.plan import OVERHEAD_S
+from distopt.search.advice.window_search import count_window_runs
 from distopt.search.benchmark.protocol import Entry
 from distopt.search.benchmark.request import Request
 from distopt.training.plan.flops import step_flops
@@ -27,10 +28,10 @@ def order_workloads(entries: Sequence[Entry], baselines: Sequence[Searched]) -> 
 
 def describe_cost(request: Request, entries: Sequence[Entry], baselines: Sequence[Searched]) -> str:
     """Return in words what the searches take, for methods like the baselines and for one without any speed-up."""
-    runs = sum(_count_most_runs(entry) for entry in entries)
+    runs = sum(_count_typical_runs(entry) for entry in entries)
     least_s, most_s, slow_s = np.sum([_estimate_range(entry, baselines) for entry in entries], axis=0)
     searches = "1 search" if len(entries) == 1 else f"{len(entries)} searches"
-    text = f"cost: {searches}, with up to {runs:,} runs on the ideal cluster"
+    text = f"cost: {searches}, with about {runs:,} runs on the ideal cluster"
     if np.isfinite(most_s + slow_s):
         text += f"; {duration(least_s)} to {duration(most_s)} in one process for methods like the baselines"
         text += f", and about {duration(slow_s)} for one that is no faster than one worker"
@@ -43,9 +44,9 @@ def describe_cost(request: Request, entries: Sequence[Entry], baselines: Sequenc
     return text
 
 
-def _count_most_runs(entry: Entry) -> int:
+def _count_typical_runs(entry: Entry) -> int:
     settings = entry.plan.question.settings
-    return len(entry.windows) * (entry.benchmark.trials * settings.seeds + settings.final_seeds)
+    return len(entry.windows) * (count_window_runs(settings) + settings.final_seeds)
 
 
 def _count_runs(entry: Entry, attempts: Sequence[Attempt]) -> int:
@@ -88,9 +89,9 @@ def _estimate_range(entry: Entry, baselines: Sequence[Searched]) -> tuple[float,
         if searched.workload != entry.workload:
             continue
         if searched.optimizer == LABEL:
-            most_runs = _count_most_runs(entry)
+            runs = _count_typical_runs(entry)
             samples_per_run = searched.problem.workers * searched.samples / _count_runs(entry, searched.attempts)
-            slow_s.append(_estimate_seconds(entry, most_runs * samples_per_run, most_runs))
+            slow_s.append(_estimate_seconds(entry, runs * samples_per_run, runs))
         else:
             attempts = _select_attempts(entry, searched)
             samples = _estimate_samples(entry, searched, attempts)

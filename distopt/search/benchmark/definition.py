@@ -49,7 +49,7 @@ class Benchmark(NamedTuple):
     optimizers: tuple[Overrides, ...]  # the baselines, beside one worker
     searches: int
     windows: tuple[int, ...]
-    trials: int  # at most, at each window
+    trials: int  # at each window
     ratios: tuple[float, ...]  # of exchange time to step time
     clusters: Mapping[str, Overrides]
     default_clusters: tuple[str, ...]  # those that are shown without `cluster=`

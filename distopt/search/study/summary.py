@@ -14,7 +14,7 @@ def summarize_result(result: Result) -> StudiedWorkload:
         is_timed=result.is_timed,
         sources=result.sources,
         reference=settings.reference,
-        trials=settings.trials,
+        trials=result.allowed_trials,
         trial_seeds=settings.seeds,
         final_seeds=settings.final_seeds,
         cluster=workload.cluster,

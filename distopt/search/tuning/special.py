@@ -6,7 +6,7 @@ from itertools import product
 from omegaconf import OmegaConf
 
 from distopt.analysis.goal import Goal
-from distopt.analysis.tuning.tuned import Tuned, ranked
+from distopt.analysis.tuning.tuned import Tuned
 from distopt.config.spaces import Inclusion
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import Contender
@@ -26,7 +26,7 @@ def special_cases(
         found: their trials, by label.
         goal: that ranks trials.
     """
-    best = ranked(found[contender.label].trials, goal)[0].setting
+    best = found[contender.label].list_best_first(goal)[0].setting
     tried, included = {}, {}
     for relation in contender.includes:
         if not contender.permits(relation.set):
@@ -86,7 +86,7 @@ def _lent(
     for other in contenders:
         if not is_included(contender, relation, other):
             continue
-        order = ranked(found[other.label].trials, goal)
+        order = found[other.label].list_best_first(goal)
         if trial := next((each for each in order if other.has(each.setting, relation.when)), None):
             yield other, trial.setting
             return

@@ -13,9 +13,9 @@ from omegaconf import OmegaConf
 
 from distopt.config.request import read_value
 from distopt.config.spaces import Choices, Range, Space
-from distopt.schema.overrides import Overrides
+from distopt.schema.overrides import NO_OVERRIDES, Overrides
 from distopt.search.tuning.contenders import Contender
-from distopt.search.tuning.refine import INFINITE
+from distopt.search.tuning.refine import FIRST, INFINITE, RATE
 from distopt.search.tuning.special import reduced, simplifications
 from distopt.settings import number, shown
 
@@ -37,20 +37,36 @@ class Domain(NamedTuple):
     server_momenta: frozenset[str] = frozenset()  # of a method whose window multiplies its batch
     second_starts: Mapping[str | None, Overrides] = {}  # like `spaces`: the second setting of each inner optimizer
     is_asynchronous: bool = False
+    inner_momenta: frozenset[str] = frozenset()
+    step_size: str | None = None  # its key, if the start is a related search's setting that holds the target
+
+    @property
+    def stride(self) -> float:
+        """The factor of the brackets and of the first pass."""
+        return FIRST if self.step_size else STRIDE
 
     def select_space(self, setting: Overrides) -> Space:
         """Return the hyperparameters of a setting that can move."""
         space = self.spaces.get(setting.get("local"), self.spaces[None])
         return {key: dimension for key, dimension in space.items() if key in setting}
 
-    def find_defaults(self, setting: Overrides) -> Overrides:
-        """Return the defaults that have a setting's inner optimizer."""
-        return next(each for each in self.defaults if each.get("local") == setting.get("local"))
-
     def vary_inner(self, setting: Overrides) -> Overrides:
         """Return a setting with the second start of its inner optimizer, if that is valid."""
         varied = setting.merge(self.second_starts.get(setting.get("local"), {})).sort()
         return varied if varied == setting or self.accepts(varied) else setting
+
+    def list_inner_changes(self, setting: Overrides) -> list[tuple[str, ...]]:
+        """Return the inner optimizer's keys but its rate: all together, each searched one, and all the others."""
+        keys = tuple(key for key in setting if key.startswith("local.") and key != RATE)
+        searched = [(key,) for key in keys if key in self.select_space(setting)]
+        others = tuple(key for key in keys if key not in self.select_space(setting))
+        return [group for group in dict.fromkeys([keys, *searched, others]) if group]
+
+    def restore_defaults(self, setting: Overrides, keys: Sequence[str]) -> Overrides:
+        """Return a setting in which some keys have their defaults, if that is valid."""
+        defaults = next((each for each in self.defaults if each.get("local") == setting.get("local")), NO_OVERRIDES)
+        restored = setting.without(*keys).merge(defaults.select(*keys)).sort()
+        return restored if restored == setting or self.accepts(restored) else setting
 
 
 def build_domain(contender: Contender) -> Domain:
@@ -62,8 +78,10 @@ def build_domain(contender: Contender) -> Domain:
     spaces = {variant.inner.get("local"): widen_windows(variant) for variant in variants}
     special = frozenset(pair for relation in contender.includes for pair in relation.set.items())
     momenta = contender.momenta if contender.steps_at_server else frozenset()
+    second_starts = {variant.inner.get("local"): variant.second_start for variant in variants}
     domain = Domain(defaults, starts, spaces, cache(contender.accepts), contender.given, special, pilot, momenta)
-    return domain._replace(second_starts=index_second_starts(contender), is_asynchronous=contender.is_asynchronous)
+    domain = domain._replace(second_starts=second_starts, inner_momenta=contender.momenta)
+    return domain._replace(is_asynchronous=contender.is_asynchronous)
 
 
 def _choose_pilot(contender: Contender, start: Overrides) -> Overrides | None:
@@ -74,11 +92,6 @@ def _choose_pilot(contender: Contender, start: Overrides) -> Overrides | None:
         if (has_many_workers or is_limit) and contender.accepts(pilot := reduced(contender, start, relation)):
             return pilot
     return start if has_many_workers else None
-
-
-def index_second_starts(contender: Contender) -> dict[str | None, Overrides]:
-    """Return the `second_starts` of a contender's domain."""
-    return {variant.inner.get("local"): variant.second_start for variant in (contender, *contender.variants)}
 
 
 def find_nearest(dimension: Range | Choices, default: Any) -> str:

@@ -2,6 +2,7 @@
 
 import numpy as np
 import pytest
+from rich.console import Console
 
 import distopt
 from distopt.analysis.goal import Score
@@ -10,7 +11,11 @@ from distopt.schema.overrides import Overrides
 from distopt.search.advice import ladder, measure
 from distopt.search.advice.plan import plan
 from distopt.search.advice.question import ask
+from distopt.search.tuning.search import Task
+from distopt.search.tuning.settings import Settings
 from distopt.training.plan import program_cache
+from tests.search.tuning.formulas import FormulaScorer, build_contender
+from tests.search.tuning.made_up import TIME, score
 
 BOWL = ("model=booth", "dataset=none", "local=sgd", "target=0.5", "launcher.width=1")
 
@@ -41,14 +46,18 @@ def test_the_stable_window_prunes_the_unstable_ones(tmp_path):
     assert (short.window, short.pruned, stable.window, len(stable.scores)) == (2, True, 8, 2)
 
 
-def test_only_a_trial_that_leads_holds_the_target(tmp_path):
-    (rung,) = searched(tmp_path, "optimizer=averaging", "workers=2", "optimizer.window=1", "steps=200")["averaging"]
-    best = np.inf
-    for trial in rung.trials:
-        (run,) = trial.scores
-        assert run.value <= 1.1 * best or run.time_s <= 1.1 * best + 0.015, "one evaluation after the best's time"
-        best = min(best, run.value)
-    assert "pruned" in [trial.scores[0].ending for trial in rung.trials]
+def test_only_a_trial_that_leads_holds_the_target():
+    def time_setting(setting):
+        return 10 + abs(np.log2(float(setting["local.learning_rate"]) / 0.4))
+
+    scorer = FormulaScorer(lambda setting, _: score(time_setting(setting)))
+    method = build_contender("optimizer=averaging local=sgd local.clip_norm=null cluster.step.seconds=0.01")
+    task = Task(method, Settings(trials=4, seeds=1, sampler="coordinate"), TIME)
+    rung = ladder.climb(task, 1, ladder.Known((), None, ()), ladder.Bounds(), Console(quiet=True), lambda *_: scorer)
+    times = [time_setting(trial.setting) for trial in rung.trials]
+    leads = [seconds <= best for seconds, best in zip(times, np.minimum.accumulate(times), strict=True)]
+    assert [trial.scores[0].ending == "scored" for trial in rung.trials] == leads
+    assert not all(leads)
 
 
 def test_a_method_is_no_slower_than_a_candidate_that_is_its_special_case(tmp_path):
@@ -107,7 +116,7 @@ def test_a_longer_window_may_take_as_much_longer_as_the_slowest_network_repays(r
 def test_a_declared_space_is_searched_unless_the_setting_is_fixed(tmp_path):
     words = "optimizer=diloco", "workers=2", "optimizer.window=8", "steps=80", "local.learning_rate=0.02", "trials=3"
     (rung,) = searched(tmp_path, *words, "optimizer.momentum=0.5")["diloco"]
-    assert len({trial.setting["optimizer.learning_rate"] for trial in rung.trials}) == 3
+    assert len({trial.setting["optimizer.learning_rate"] for trial in rung.trials}) >= 3
     assert not any("optimizer.momentum" in trial.setting for trial in rung.trials)
 
 

@@ -114,7 +114,7 @@ def test_a_target_that_nobody_reaches_reports_the_best_value(command, tmp_path):
 
 def test_the_cost_is_told_without_a_run(command, tmp_path):
     _, out, _ = command("advise", *BOWL, "optimizer=averaging", "target=1", f"output={tmp_path / 'out'}", "--cost")
-    assert out.startswith("cost: about 26 runs")
+    assert out.startswith("cost: about 65 runs")
     assert not (tmp_path / "out").exists()
 
 

@@ -9,7 +9,7 @@ from distopt.analysis.tuning.tuned import Trial
 from distopt.schema.overrides import Overrides
 from distopt.search.advice import baseline
 from distopt.search.advice.ladder import Rung
-from distopt.search.advice.one_window import select_searched
+from distopt.search.advice.window_starts import select_searched
 from distopt.search.benchmark import conditions, protocol
 from distopt.search.benchmark.definition import read_benchmark
 from scripts.tools import folders
@@ -87,7 +87,7 @@ def test_a_search_starts_from_one_worker_and_its_special_case(search):
     ]
     searched = select_searched(task.contender, task.contender.space)
     assert {*searched} == {"local.learning_rate", "optimizer.learning_rate", "optimizer.momentum"}
-    assert (bounds.trials, bounds.ratio) == (4, 30)
+    assert (task.settings.trials, bounds.ratio) == (4, 30)
 
 
 def test_a_run_that_diverged_has_met_no_target(tmp_path):

@@ -41,3 +41,13 @@ def test_a_packaged_space_counts_as_code(tmp_path):
 def test_the_users_space_counts_with_any_code(tmp_path, before, after):
     workloads = plan_workload(tmp_path / "before", *before), plan_workload(tmp_path / "after", *after)
     assert "search spaces have changed" in explain(*workloads, any_code=True)
+
+
+def test_the_default_trials_count_as_code_and_given_ones_do_not(tmp_path):
+    today = plan_workload(tmp_path, "adag")
+    former = today._replace(settings=today.settings._replace(trials=30))
+    given = today._replace(settings=today.settings._replace(has_trials=True))
+    assert explain(former, today, any_code=True) is None
+    assert "--any-code" in explain(former, today, any_code=False)
+    assert "have changed" in explain(former, given, any_code=True)
+    assert today.settings.identity[:3] == (30, 2, 6), "as 0.11 stored it"

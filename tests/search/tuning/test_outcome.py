@@ -68,8 +68,8 @@ def test_hits_rank_by_time_and_misses_by_their_last_value():
     scores = {
         "diverged": [score(INF, math.nan, ending="failed")] * 2,
         "far": [score(INF, 0.3)] * 2,
-        "near": [score(INF, 0.7)] * 2,
         "lucky": [score(1.0), score(INF, 0.3)],
+        "near": [score(INF, 0.7)] * 2,
         "slow": [score(9.0)] * 2,
         "fast": [score(2.0), score(10.0)],
     }

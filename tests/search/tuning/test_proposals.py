@@ -1,45 +1,30 @@
 """The settings that a coordinate search proposes, on times that a formula gives."""
 
-from functools import cache
-from itertools import islice
-from math import inf, log2
+from math import inf, log, log2
 
 import pytest
 
-from distopt.analysis.tuning.tuned import Trial
 from distopt.config.spaces import Choices, Range
 from distopt.schema.overrides import Overrides
-from distopt.search.tuning.contenders import build_contenders
 from distopt.search.tuning.edges import list_edges
 from distopt.search.tuning.proposals import Proposer
 from distopt.search.tuning.refine import RATE
-from distopt.search.tuning.starts import WINDOW, build_domain, find_nearest
+from distopt.search.tuning.starts import WINDOW, find_nearest
+from tests.search.tuning.formulas import domain_of, open_search, run_search
 from tests.search.tuning.made_up import TIME, score
 
 MOMENTUM = "optimizer.momentum"
 WINDOWS = f"{WINDOW}=4,32,1,16,2,8"
 
 
-@cache
-def domain_of(overrides, *, is_whole=False):
-    """Unless it is whole, it lacks a second start, and the momentum at the workers."""
-    (contender,) = build_contenders(Overrides.parse(f"launcher=sim {overrides}"))
-    contender = contender if is_whole else contender.limit_momenta(at_server=True, at_workers=False)
-    return build_domain(contender)._replace(
-        accepts=lambda setting: int(setting.get(WINDOW, 1)) >= 1 and float(setting.get(MOMENTUM, 0)) < 1
-    )
-
-
 def search(overrides, seconds, trials=30, restarts=1, seed=0, *, is_whole=False, **changes):
     """Return the origin of each setting, in the order of the trials. An infinite time is a divergence."""
-    made, origins = {}, {}
+
+    def score_setting(setting, _):
+        return score(seconds(setting), ending="failed" if seconds(setting) == inf else "scored")
+
     domain = domain_of(overrides, is_whole=is_whole)._replace(**changes)
-    for setting, origin in islice(Proposer(domain, TIME, made).propose(restarts, seed), trials):
-        assert setting not in made
-        value = seconds(setting)
-        made[setting] = Trial(setting, (score(value, ending="failed" if value == inf else "scored"),))
-        origins[setting] = origin
-    return origins
+    return run_search(domain, score_setting, TIME, restarts, seed, trials=trials, seeds=1, slack=1e9)[1].origins
 
 
 def select(origins, *wanted):
@@ -108,23 +93,49 @@ def test_a_step_there_and_back_costs_no_trial():
     assert min(map(float.__truediv__, tried[1:], tried)) > 1.01
 
 
-def test_edges_are_tried_before_other_refinements():
+def test_each_number_is_tried_on_both_sides_of_its_best_value():
     def seconds(setting):
         outer = abs(log2(float(setting["optimizer.learning_rate"]) / 0.7)) + abs(float(setting[MOMENTUM]) - 0.9)
         return 1 + distance(setting, 20, 0.001) + outer
 
-    best, *others = origins = search("optimizer=diloco", seconds, trials=13)
-    assert len(list(list_edges(best, [best, *others[:8]], domain_of("optimizer=diloco")))) == 3
+    best, *others = origins = search("optimizer=diloco", seconds, trials=30)
+    assert len(list(list_edges(best, [best, *others[:2]], domain_of("optimizer=diloco")))) == 6
     assert not list(list_edges(best, origins, domain_of("optimizer=diloco")))
 
 
-@pytest.mark.parametrize(("restarts", "is_found"), [(0, False), (4, True)])
-def test_a_restart_finds_the_better_of_two_optima(restarts, is_found):
+def test_it_leaves_the_ranges_down_to_window_1_and_momentum_0_and_then_ends():
     def seconds(setting):
-        is_short = int(setting[WINDOW]) < 19
-        return 3 + distance(setting, 10, 0.001) if is_short else 1 + 3 * distance(setting, 200, 0.002)
+        return log(float(setting[RATE]) / 0.3) ** 2 + int(setting[WINDOW]) + float(setting[MOMENTUM])
 
-    assert (min(map(seconds, search("optimizer=agn", seconds, 200, restarts))) < 3) == is_found
+    origins = search("optimizer=diloco optimizer.learning_rate=1", seconds, trials=200)
+    best = min(origins, key=seconds)
+    assert (best[WINDOW], best[MOMENTUM]) == ("1", "0")
+    assert float(best[RATE]) == pytest.approx(0.3, rel=0.05)
+    assert len(origins) < 200
+
+
+def test_it_approaches_a_bound_that_is_not_valid():
+    origins = search(f"optimizer=diloco {WINDOW}=2", lambda setting: 3 - float(setting[MOMENTUM]), trials=200)
+    assert 0.99 < max(float(setting[MOMENTUM]) for setting in origins) < 1
+
+
+def test_the_step_size_follows_a_valley():
+    """Either setting alone only climbs out of it."""
+
+    def seconds(setting):
+        window = int(setting[WINDOW])
+        return 2 + 100 * abs(log(float(setting[RATE]) * 100 * window)) + log(window / 80) ** 2
+
+    assert min(search("optimizer=averaging local=adam", seconds, trials=40), key=seconds)[WINDOW] == "80"
+
+
+def test_without_settings_it_ends():
+    assert len(search(f"optimizer=agn {WINDOW}=2 {RATE}=0.1", lambda _: 1)) == 1
+
+
+def test_another_seed_has_other_rates_after_the_defaults():
+    first, second = (rates(search("optimizer=agn", far, trials=5, seed=seed)) for seed in (0, 1))
+    assert set(first) & set(second) == {0.001}
 
 
 @pytest.mark.parametrize(("restarts", "least"), [(0, 3), (1, 1)])
@@ -132,19 +143,14 @@ def test_the_other_inner_optimizer_is_tuned_although_its_bracket_ranks_last(rest
     def seconds(setting):
         return 1 + 2 * distance(setting, 2, 0.2) if "local" in setting else 3 + distance(setting, 10, 0.001)
 
-    assert min(map(seconds, search("optimizer=averaging", seconds, 14, restarts))) == pytest.approx(least)
+    assert min(map(seconds, search("optimizer=averaging", seconds, 24, restarts))) == pytest.approx(least)
 
 
 def test_the_rate_is_bracketed_at_a_window_that_follows_the_workers():
-    default, *settings = origins = search("optimizer=agn workers=64", far, 45)
+    default, *settings = search("optimizer=agn workers=64", far, 6)
     assert default == {WINDOW: "10", RATE: "0.001"}
     assert rates(settings[:5]) == [0.001, 0.004, 0.016, 0.064, 0.256]
     assert {setting[WINDOW] for setting in settings[:5]} == {"64"}
-    sampled = select(origins, "sampled")
-    assert len(sampled) == 4
-    assert all(0.016 <= rate <= 0.256 for rate in rates(sampled))
-    assert max(int(setting[WINDOW]) for setting in sampled) > 50
-    assert select(search("optimizer=agn workers=64", far, 45, seed=1), "sampled") != sampled
 
 
 @pytest.mark.parametrize("optimizer", ["diloco", "adag", "agn"])
@@ -183,7 +189,7 @@ def test_with_many_workers_fedbuff_also_starts_as_agn():
 
 def test_the_users_windows_do_not_follow_the_workers():
     origins = search(f"optimizer=agn workers=64 {WINDOW}=tag(log,interval(2,12))", far, trials=60)
-    assert all(2 <= int(setting[WINDOW]) <= 12 for setting in select(origins, "defaults", "bracket", "sampled"))
+    assert all(2 <= int(setting[WINDOW]) <= 12 for setting in select(origins, "defaults", "bracket"))
 
 
 def test_a_window_that_multiplies_the_batch_moves_with_rate_and_momentum():
@@ -234,7 +240,7 @@ def test_a_range_is_entered_from_its_special_case(workers):
 
 def test_a_search_goes_on_from_an_inner_optimizer_that_only_a_special_case_has_lent():
     lent = Overrides.parse(f"{WINDOW}=4 local=sgd {RATE}=0.1")
-    made = {lent: Trial(lent, (score(1.0),))}
-    for setting, _ in islice(Proposer(domain_of("optimizer=agn", is_whole=True), TIME, made).propose(1, 0), 40):
-        made[setting] = Trial(setting, (score(2.0),))
-    assert sum("local" in setting for setting in made) > 1
+    search, _ = open_search(lambda setting, _: score(1.0 if setting == lent else 2.0), trials=40)
+    search.attempt([lent], "lent")
+    search.follow(Proposer(domain_of("optimizer=agn", is_whole=True), TIME, search).propose(1, 0))
+    assert sum("local" in setting for setting in search.trials) > 1

@@ -5,20 +5,21 @@ import math
 import pytest
 
 from distopt.analysis.goal import Score
-from distopt.analysis.tuning.tuned import Trial, ranked
+from distopt.analysis.tuning.tuned import ranked
 from distopt.schema.overrides import Overrides
 from distopt.search.advice.answer import collect_advice
 from distopt.search.advice.measure import measure
-from distopt.search.advice.one_window import Neighbour, Starts, propose_lent, propose_settings
 from distopt.search.advice.plan import plan
 from distopt.search.advice.question import ask
+from distopt.search.advice.window_search import search_window as make_trials
+from distopt.search.advice.window_starts import Neighbour, Starts, propose_lent
 from distopt.search.benchmark import protocol
 from distopt.search.benchmark.definition import read_benchmark
-from distopt.search.tuning.contenders import build_contenders
 from distopt.search.tuning.search import Task
 from distopt.search.tuning.settings import Settings
 from scripts.regret.searches import QUIET
-from tests.search.tuning.made_up import TIME
+from tests.search.tuning.formulas import build_contender, open_search
+from tests.search.tuning.made_up import TIME, score
 
 
 def time_setting(setting):
@@ -29,30 +30,47 @@ def time_setting(setting):
     return Score((1 + abs(math.log(float(setting["local.learning_rate"]) / 0.004))) * (3 - inner - 2 * outer), "scored")
 
 
-def search_window(overrides, trials=8, neighbour=None, score_setting=time_setting):
-    (method,) = build_contenders(Overrides.parse(overrides))
-    task, made = Task(method, Settings(trials=trials), TIME), {}
-    for setting, _ in propose_settings(task, Starts(4, neighbour, "adam", "0.002", ()), made):
-        assert setting not in made
-        made[setting] = Trial(setting, (score_setting(setting),))
-    return made
+def search_window(overrides, trials=12, neighbour=None, score_setting=time_setting):
+    search, _ = open_search(lambda setting, _: score_setting(setting), overrides=overrides, slack=1e9, seeds=1)
+    task = Task(build_contender(overrides), Settings(trials=trials), TIME)
+    make_trials(task, search, Starts(4, neighbour, "adam", "0.002"))
+    return search.trials
+
+
+@pytest.mark.parametrize("default", [0.7 / 30, 0.7 * 30])
+def test_a_far_default_is_found_beside_the_trials_of_the_first_window(default):
+    def score_setting(setting):
+        distance = abs(math.log(float(setting["optimizer.learning_rate"]) / 0.7))
+        return score(1 + distance if distance < 1 else math.inf, 0.9 if distance < 1 else 0.1)
+
+    overrides = f"optimizer=diloco local=adam optimizer.learning_rate=tag(log,interval({default:g},{default * 1.01:g}))"
+    best = ranked(search_window(overrides, score_setting=score_setting).values(), TIME)[0]
+    assert best.scores[0].value < 1.4
+
+
+def test_a_later_window_has_its_trials_and_begins_with_the_known_step_size():
+    start = Overrides.parse("optimizer.learning_rate=1 optimizer.momentum=0.9 local.b1=0 local.learning_rate=0.002")
+    trials = search_window("optimizer=diloco", 5, Neighbour([], start, "optimizer.learning_rate"))
+    first, second, *_ = trials
+    assert (first.without("optimizer.window"), second["optimizer.learning_rate"]) == (start, "2")
+    assert len(trials) == 5 + 1, "with the special case"
 
 
 def test_the_momentum_moves_from_the_workers_to_the_server():
     stuck = Overrides.parse("optimizer.learning_rate=1 optimizer.momentum=0.1 local.b1=0.9 local.learning_rate=0.002")
-    trials = search_window("optimizer=diloco", neighbour=Neighbour([], stuck, has_reached=True))
+    trials = search_window("optimizer=diloco", neighbour=Neighbour([], stuck, "local.learning_rate"))
     best = ranked(trials.values(), TIME)[0].setting
-    assert (best["optimizer.momentum"], best["local.learning_rate"], best["optimizer.window"]) == ("0.9", "0.004", "4")
+    assert (best["local.learning_rate"], best["optimizer.window"]) == ("0.004", "4")
+    assert float(best["optimizer.momentum"]) > 0.8
     assert float(best["local.b1"]) <= 0.3
 
 
 @pytest.mark.parametrize("optimizer", ["synchronous", "averaging", "diloco", "agn", "adag", "scaffold", "sgp"])
-def test_every_method_searches_the_inner_momentum_within_its_range_and_its_trials(optimizer):
+def test_every_method_searches_the_inner_momentum_within_its_trials(optimizer):
     trials = search_window(f"optimizer={optimizer} local=adam", trials=6)
     momenta = {float(setting["local.b1"]) for setting in trials}
     assert len(momenta) > 1
-    assert max(momenta) <= 0.95
-    assert len(trials) <= 11 + 1 + 3, "beside a special case, and the second start with its learning rates"
+    assert len(trials) <= 6 + 1 + 4 * 5, "beside a special case, and the brackets"
 
 
 @pytest.mark.parametrize("is_better", [False, True])
@@ -64,15 +82,17 @@ def test_the_first_window_keeps_the_better_start(is_better):
     trials = search_window("optimizer=agn", trials=1, score_setting=score_setting)
     assert not any("local.b2" in setting for setting in trials), "a single trial stays one"
     trials = search_window("optimizer=agn", trials=4, score_setting=score_setting)
-    assert ("local.b2" in list(trials)[-1], any("local.b2" in setting for setting in trials)) == (is_better, True)
+    assert "local.b2" in list(trials)[1]
+    assert ("local.b2" in ranked(trials.values(), TIME)[0].setting) == is_better
 
 
 def test_a_challengers_inner_settings_are_tried_whole_and_with_the_own_rate_and_momentum():
-    (method,) = build_contenders(Overrides.parse("optimizer=agn local.max_norm=3"))
+    method = build_contender("optimizer=agn local.max_norm=3")
     own = Overrides.parse("optimizer.window=4 local.b1=0.9 local.learning_rate=0.001")
     lent = Overrides.parse("local.b1=0.5 local.b2=0.9 local.learning_rate=0.02 local.max_norm=6")
-    trials = {own: Trial(own, (Score(1.0, "scored"),))}
-    proposals = [setting for setting, _ in propose_lent(Task(method, Settings(), TIME), [lent], trials)]
+    search, _ = open_search(lambda *_: score(1.0))
+    search.attempt([own], "own")
+    proposals = [setting for setting, _ in propose_lent(method, [lent], search)]
     assert proposals == [own.merge(lent.without("local.max_norm")), own.merge({"local.b2": 0.9})]
 
 

@@ -149,7 +149,7 @@ def read_text(path: Path) -> str:
 def read_mapping(path: Path) -> dict[str, Any]:
     """Return the mapping in a JSON or YAML file; raises one of `BROKEN`."""
     text = read_text(path)
-    content = json.loads(text) if path.suffix == ".json" else _parse_yaml(text)
+    content = json.loads(text) if path.suffix == ".json" else _parse_yaml(text or "{}")
     if not isinstance(content, dict) or not all(isinstance(key, str) for key in content):
         raise ValueError("it holds no settings by name")
     if "&" in text or len(text) > MOST_VALUES:  # else there are fewer values than characters

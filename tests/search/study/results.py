@@ -17,6 +17,7 @@ def result(name, where, times, unfit=None):
     """`times` has a time per search of each optimizer."""
     cluster = "fast" if where == FAST else "wan"
     described = {"min_rounds": 10, "guessed": "", "describe_inner_spaces": dict}
+    described["config"] = lambda: SimpleNamespace(optimizer=SimpleNamespace(name="adag"))
     contenders = [SimpleNamespace(label=label, **described) for label in times]
     settings = Settings(searches=len(next(iter(times.values()))))
     workload = Workload(name, NO_OVERRIDES, contenders, settings, TIME, unfit or {})

@@ -9,12 +9,11 @@ import pandas as pd
 import pytest
 
 import distopt
-from distopt.adapters.losses import UnbuiltError
+from distopt import models
 from distopt.cli import main
 from distopt.config import compose, validate
 from distopt.datasets import Dataset
 from distopt.errors import ConfigError
-from distopt.models.arguments import builder
 from distopt.optimizers.local.names import Matrices, mask
 from distopt.training.building import build, outline
 from distopt.training.checks.runnable import require_runnable
@@ -110,8 +109,15 @@ def test_another_packaged_model_gets_the_settings_that_it_takes(capsys):
         validate(compose("experiment=pretrain/small model=hf model.id=folder model.width=8"))
 
 
-@pytest.mark.parametrize("make", [lambda cfg: cfg["vocab_size"], lambda cfg: cfg.vocab_size], ids=["item", "attribute"])
-def test_a_missing_entry_of_a_configuration_names_its_override(make):
-    construct = builder(make, {"width": 8}, {}, ()).build
-    with pytest.raises(UnbuiltError, match=r"has no vocab_size; add it, as with model\.vocab_size=VALUE"):
-        construct(None)
+def read_item(cfg):
+    return cfg["depth"]
+
+
+def read_attribute(cfg):
+    return cfg.depth
+
+
+@pytest.mark.parametrize("how", ["item", "attribute"])
+def test_a_missing_entry_of_a_configuration_names_its_override(how):
+    with pytest.raises(ConfigError, match=r"has no depth; add it, as with model\.depth=VALUE"):
+        models.build({"name": f"{__name__}:read_{how}", "width": 8}, (8,), 10)

@@ -21,11 +21,11 @@ from distopt.analysis.evidence import MISS
 from distopt.analysis.goal import Goal, Score
 from distopt.analysis.tuning.tuned import Tuned
 from distopt.analysis.verdicts import Verdict
-from distopt.config.quoting import quoted
 from distopt.launchers import reuse
 from distopt.metrics.looks import LOOKS
 from distopt.runner.executor.interface import Executor
 from distopt.schema.overrides import Overrides
+from distopt.schema.spelling import quoted
 from distopt.search.tune import build_workloads
 from distopt.search.tuning.economy import plan_economy
 from distopt.search.tuning.protocol import tune
@@ -82,9 +82,9 @@ def list_behind(searches: Searches, goal: Goal, pair: tuple[str, str], gap: floa
     best, random = find_best_times(searches, goal), np.random.default_rng(0)
     least = min(best[method] for method in pair)
     factors = least / best[pair[0]], gap * least / best[pair[1]]
-    for *chosen, _ in product(*(searches[method] for method in pair), range(draws)):
+    for first, second, _ in product(searches[pair[0]], searches[pair[1]], range(draws)):
         seeds, entrants = random.choice(SEEDS, LOOKS[-1]), {}
-        for method, tuned, factor in zip(pair, chosen, factors, strict=True):
+        for method, tuned, factor in zip(pair, (first, second), factors, strict=True):
             runs = [tuned.final[seed] for seed in seeds]
             entrants[method] = tuned._replace(final=tuple(run._replace(value=factor * run.value) for run in runs))
         last = decide_pair(entrants, goal)

@@ -126,7 +126,7 @@ def _grade(walk: Walk, setting: Overrides) -> Grade:
 
 def _choose_step_size(walk: Walk, center: Overrides, groups: list[list[str]]) -> Generator[Proposal, None, str]:
     """Return the number whose fall slows training most. Near a bracket's center, last values hardly differ."""
-    weights = {}
+    weights: dict[str, float] = {}
     for place, group in enumerate(groups):
         weights |= {key: 1 / PREFERENCE**place for key in group if not _has_no_effect(walk, center, key)}
     if len(weights) < 2:

@@ -15,7 +15,7 @@ QUICK, CORE = "quick", "core"
 SHARDS = tuple(f"shard-{number}" for number in range(1, 11))
 REPETITIONS = tuple(f"repetitions-{number}" for number in range(1, 21))
 QUICK_CASE_S = 0.16  # a cheaper case is quick
-CORE_CASE_S = 0.6  # a cheaper case runs in every CI run
+CORE_CASE_S = 0.58  # a cheaper case runs in every CI run
 RAY_CASE_S = 30  # of a repetition on real Ray whose function has no other such row
 #: of processor time
 BUDGET_MINUTES = {QUICK: 7.5, CORE: 28.5, **dict.fromkeys(SHARDS, 24), **dict.fromkeys(REPETITIONS, 7.5)}

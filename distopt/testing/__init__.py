@@ -125,7 +125,7 @@ def check(factory: Callable[..., DistributedOptimizer], **settings: Any) -> None
     Raises:
         AssertionError: a promise is broken; the message says which.
     """
-    window = settings.get("window", WINDOW)
+    window = settings.get("window") or WINDOW
     settings = {key: value for key, value in settings.items() if key not in LAUNCHER_SETTINGS}
     if "window" in inspect.signature(factory).parameters:
         settings["window"] = window

@@ -109,7 +109,7 @@ def plan_cores(resources: Resources, work: Sequence[SimilarRuns], tasks: int, bu
 
     has_long_runs = any(demand.seconds >= LONG_S for demand in demands)
     processes = asked or min(useful, tasks * burst if has_long_runs or burst > FEW else tasks)
-    fills_cores = min(useful, tasks) == cores()
+    fills_cores = min(repaid, tasks) >= cores() and fitting >= 1  # however many fit, which varies from day to day
     is_single_threaded = fills_cores and all(demand.is_small for demand in demands) and THREADS not in os.environ
     inferences = tuple(line for demand in demands for line in demand.inferences)
     return CorePlan(processes, is_single_threaded, has_long_runs, inferences)

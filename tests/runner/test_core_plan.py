@@ -78,6 +78,14 @@ def test_processes_fit_in_memory(machine):
         assert (found.processes, found.has_children) == (processes, processes > 1)
 
 
+def test_the_threads_do_not_follow_the_free_memory_while_a_process_fits(machine):
+    each = estimate_demand(compose(LONG.split())).memory_bytes
+    machine.setattr(core_plan.psutil.Process, "children", lambda self: [])
+    for room in (2, 3.5, 100):
+        machine.setattr("distopt.system.files.memory.free", lambda room=room: int(room * each))
+        assert plan(LONG, 8).is_single_threaded
+
+
 def test_the_memory_of_a_process_includes_the_activations():
     narrow, wide = (estimate_demand(compose([*LARGE.split(), f"batch_size={size}"])) for size in (32, 512))
     assert wide.memory_bytes - narrow.memory_bytes > 480 * 1024 * 4

@@ -12,6 +12,7 @@ from omegaconf import OmegaConf
 from distopt.config import code_choices, model_files
 from distopt.config.composition import base
 from distopt.config.recorded import PLACE
+from distopt.config.validation import resolve_context
 from distopt.runs import environment
 from distopt.schema import GROUPS, SETTINGS
 from distopt.schema.choices import descriptions, read_default_choices, read_defaults, read_presets
@@ -80,7 +81,7 @@ def _compose_defaults(config: Mapping[str, Any], choices: Mapping[str, str]) -> 
             defaults = changed(defaults, {_locate_choice(key): {"name": name, **common}})
     derived = {key: value for key, value in flat(defaults).items() if "${" in str(value)}
     resolver = OmegaConf.create(changed(config, derived))
-    return changed(defaults, {key: OmegaConf.select(resolver, key) for key in derived})
+    return resolve_context(changed(defaults, {key: OmegaConf.select(resolver, key) for key in derived}))
 
 
 def _list_changes(

@@ -160,10 +160,10 @@ bench: $(EXTRAS)  ## speed and memory, also beside other libraries if they can b
 	-$(MAKE) $(PEERS)/.ready
 	$(BIN)/python -m scripts.bench --publish
 
-thesis: $(READY)  ## the thesis at full size: makes the runs that results/thesis lacks (all: 7 hours on two cores); resumable
+thesis: $(READY)  ## the thesis at full size: makes the runs that results/published/thesis lacks (all: 7 hours on two cores); resumable
 	$(BIN)/python -m scripts.thesis
 
-reproduce: $(EXTRAS)  ## published results of others: makes the runs that results/reproductions lacks (all: 50 minutes on two cores); resumable
+reproduce: $(EXTRAS)  ## published results of others: makes the runs that results/published/reproductions lacks (all: 50 minutes on two cores); resumable
 	$(BIN)/python -m scripts.reproduce
 	$(BIN)/python -m scripts.reproduce.long_training
 

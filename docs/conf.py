@@ -18,9 +18,7 @@ html_css_files = ["width.css"]
 root_doc = "docs/index"
 include_patterns = ["docs/*.md", "docs/reference/**.md", "docs/tutorials/*.md"]
 include_patterns += ["README.md", "CHANGELOG.md", "CONTRIBUTING.md"]
-include_patterns += [f"results/{page}.md" for page in ("examples", "faults", "health", "simulation", "thesis/claims")]
-include_patterns += [f"results/{folder}/*.md" for folder in ("advice", "benchmark", "performance", "regret")]
-include_patterns += ["results/reproductions/**.md"]
+include_patterns += ["results/published/**.md"]
 exclude_patterns = [".*", "build", "site", "study", "tuning"]
 
 

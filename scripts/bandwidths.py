@@ -5,7 +5,7 @@
 Four hosts on this machine, network namespaces with lines of the rates below, train the same model with three workers.
 It needs root on Linux, and two cores that nothing else uses. Runs that FOLDER has are not repeated; it is
 results/bandwidths by default.
-The table goes to results/simulation.md.
+The table goes to results/published/simulation.md.
 """
 
 import argparse
@@ -28,7 +28,7 @@ from distopt.runs.results import Run
 from scripts.tools.network import Network
 from scripts.tools.processes import EXECUTABLE, Launched
 
-PAGE = Path(__file__).parents[1] / "results" / "simulation.md"
+PAGE = Path(__file__).parents[1] / "results" / "published" / "simulation.md"
 BEGIN, END = "<!-- bandwidths -->\n", "<!-- end -->"
 MEASURED, OTHERS = 1000, (500, 200)  # Mbit/s: of the run that is calibrated on, and of those that are predicted
 SETUP = ["workers=3", "model.hidden=[1000,2000,1000]", "optimizer.window=1", "batch_size=16", "steps=30"]

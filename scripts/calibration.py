@@ -5,7 +5,7 @@
 Each configuration runs on Ray with several seeds. Each run is simulated on the cluster calibrated on it and, as a
 control, on `cluster=homogeneous`. It needs MNIST and two idle cores for about five minutes.
 Runs that FOLDER has are not repeated; it is results/calibration by default.
-The table goes to results/simulation.md.
+The table goes to results/published/simulation.md.
 """
 
 import argparse
@@ -21,7 +21,7 @@ from distopt.cluster.calibrate import calibrate
 from distopt.config import compose, validate
 from distopt.runs.results import Run
 
-PAGE = Path(__file__).parents[1] / "results" / "simulation.md"
+PAGE = Path(__file__).parents[1] / "results" / "published" / "simulation.md"
 BEGIN, END = "<!-- calibration -->\n", "<!-- end -->"
 SETUP = ["dataset=mnist", "model.hidden=[256]", "batch_size=64", "epochs=3", "evaluate.points=2", "budget=per_worker"]
 CONFIGURATIONS = {

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-PAGE = "../../results/reproductions/README.md"
+PAGE = "../../results/published/reproductions/README.md"
 PUBLISHED, IMPLEMENTATION, EQUATIONS_ONLY = "a published result", "outside code", "its equations only"
 LEVELS = PUBLISHED, IMPLEMENTATION, EQUATIONS_ONLY  # the strongest first
 OUTSIDE = json.loads((Path(__file__).parents[1] / "tests/data/outside_results.json").read_text("utf-8"))
@@ -71,7 +71,8 @@ EVIDENCE = (
     Evidence(
         PUBLISHED,
         ("aeasgd", "agn"),
-        "The [thesis's accuracies on MNIST](../../results/thesis/claims.md), which also informed its cluster model.",
+        "The [thesis's accuracies on MNIST](../../results/published/thesis/claims.md), "
+        "which also informed its cluster model.",
         "thesis",
     ),
     Evidence(

@@ -1,6 +1,6 @@
 """Three tuned optimizers over the rate of failures: the figure in docs/faults.md.
 
-    python -m scripts.failures                    # about half an hour; writes results/failures.csv
+    python -m scripts.failures                    # about half an hour; writes results/published/failures.csv
     python -m scripts.images --only failures      # draws that table
 
 Failures come from traces, so that all methods meet the same ones. A method is tuned on one trace for each rate. Its
@@ -21,7 +21,7 @@ from distopt.analysis.goal import HOLD
 from distopt.metrics import convergence, statistics
 from distopt.report.figures.style import PAGE, color
 
-TABLE = Path(__file__).parents[1] / "results" / "failures.csv"
+TABLE = Path(__file__).parents[1] / "results" / "published" / "failures.csv"
 WORKERS, DOWNTIME_S, BUDGET_S, TARGET = 8, 2.0, 200, 0.96
 RATES = (0, 1.5, 3, 7.5)  # failures of a worker in a minute, which keep it away for 0, 5, 10 and 25 % of the time
 FINAL_SEEDS = range(100, 116)

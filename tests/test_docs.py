@@ -112,7 +112,7 @@ def test_pages_work_on_a_git_host(page):
 
 
 def test_commands_have_no_comments_which_zsh_would_take_for_arguments():
-    pages = [*PAGES, *DOCS.glob("examples/*/*.md"), ROOT / "results" / "thesis" / "claims.md"]
+    pages = [*PAGES, *DOCS.glob("examples/*/*.md"), ROOT / "results" / "published" / "thesis" / "claims.md"]
     lines = [line for page in pages for block in blocks(page) for line in block.splitlines()]
     assert [line for line in lines if re.search(r"(^| )# ", line)] == []
 
@@ -254,9 +254,10 @@ def test_the_readme_counts_the_methods_and_the_citation_has_the_version():
 
 
 def test_the_published_results_are_listed():
-    published = re.findall(r"^!/results/(?!README)(\S+)", read(ROOT / ".gitignore"), re.MULTILINE)
-    assert published
-    assert [name for name in published if f"]({name}" not in read(ROOT / "results" / "README.md")] == []
+    folder = ROOT / "results" / "published"
+    names = [path.name for path in folder.iterdir() if path.name != "README.md"]
+    assert names
+    assert [name for name in names if f"]({name}" not in read(folder / "README.md")] == []
 
 
 @pytest.mark.parametrize(

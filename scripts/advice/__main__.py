@@ -1,4 +1,4 @@
-"""Validate `distopt advise`: `python -m scripts.advice PART...` writes results/advice/PART.csv, row by row."""
+"""Validate `distopt advise`: `python -m scripts.advice PART...` writes results/published/advice/PART.csv."""
 
 import argparse
 import tempfile
@@ -9,7 +9,7 @@ import pandas as pd
 
 from distopt.system import process
 
-RESULTS = Path(__file__).parents[2] / "results" / "advice"
+RESULTS = Path(__file__).parents[2] / "results" / "published" / "advice"
 PARTS = ("gpus", "retiming", "problems", "hosts", "pasted")
 
 

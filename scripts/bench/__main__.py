@@ -29,7 +29,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", choices=[*PARTS, *ROWS], action="append", help="a part or a row; default: all")
     parser.add_argument("--times", type=int, choices=range(1, 10), default=tools.TIMES, help="repetitions")
-    parser.add_argument("--publish", action="store_true", help="update results/performance")
+    parser.add_argument("--publish", action="store_true", help="update results/published/performance")
     args = parser.parse_args(arguments)
     tools.TIMES = args.times
     record = json.loads(publish.MEASURED.read_text())

@@ -1,4 +1,4 @@
-"""Writes results/performance/table.md from results/performance/measured.json."""
+"""Writes results/published/performance/table.md from results/published/performance/measured.json."""
 
 import argparse
 import json
@@ -11,7 +11,7 @@ from scripts.bench.parts import PARTS
 from scripts.bench.tools import Measure
 
 ROOT = Path(__file__).parents[2]
-MEASURED = ROOT / "results" / "performance" / "measured.json"
+MEASURED = ROOT / "results" / "published" / "performance" / "measured.json"
 INTRODUCTION = """# Speed and memory
 
 Measured on {machine}, with `make bench`.

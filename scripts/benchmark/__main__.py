@@ -24,12 +24,12 @@ def main(argv: list[str] | None = None) -> None:
     """Complete the benchmark."""
     parser = argparse.ArgumentParser(prog="python -m scripts.benchmark", description=__doc__)
     parser.add_argument("--file", type=Path, default=read_benchmark().path, help="default: the packaged benchmark")
-    parser.add_argument("--results", type=Path, default=RESULTS, help="gets the folders benchmark and benchmark-runs")
+    parser.add_argument("--results", type=Path, default=RESULTS, help="gets published/benchmark and benchmark-runs")
     parser.add_argument("--processes", type=int, default=2)
     args = parser.parse_args(argv)
     process.set_up()
     arguments = [str(args.file), f"output={args.results / 'benchmark-runs'}", f"processes={args.processes}"]
-    request, folder = read_request(arguments), args.results / "benchmark"
+    request, folder = read_request(arguments), args.results / "published" / "benchmark"
     folder.mkdir(parents=True, exist_ok=True)
 
     controls_file = page.locate_controls(folder)

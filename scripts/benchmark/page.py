@@ -43,10 +43,10 @@ SHOWN = (
     "scaffold",
     "adag",
 )
-FIGURE, REFERENCE = "../../docs/images/benchmark.png", "../../docs/reference/benchmark.md"
+FIGURE, REFERENCE = "../../../docs/images/benchmark.png", "../../../docs/reference/benchmark.md"
 STANDINGS = (
     "The *ratio* is the time to exchange the model over that of a step. Under each condition, a method *wins* if all "
-    "others are [behind](../../docs/comparison.md#verdicts) it. Otherwise it *leads*, and the rivals that are not "
+    "others are [behind](../../../docs/comparison.md#verdicts) it. Otherwise it *leads*, and the rivals that are not "
     "behind follow. "
     f"[The reference]({REFERENCE}) has the protocol."
 )

@@ -1,4 +1,4 @@
-"""`python -m scripts.chaos`: train every optimizer under faults, and print the table of `results/faults.md`."""
+"""`python -m scripts.chaos`: train every optimizer under faults, for the table of `results/published/faults.md`."""
 
 import argparse
 import json
@@ -11,7 +11,7 @@ from scripts.chaos.account import Account, frame
 from scripts.chaos.page import summary, write
 from scripts.chaos.scenes import Scene, play, scenes
 
-PAGE = Path(__file__).parent.parent.parent / "results" / "faults.md"
+PAGE = Path(__file__).parent.parent.parent / "results" / "published" / "faults.md"
 
 
 def main() -> None:

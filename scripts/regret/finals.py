@@ -178,7 +178,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m scripts.regret.finals", description=__doc__)
     parser.add_argument("--copies", type=int, default=16, help="searches on each problem, for each number of trials")
     parser.add_argument("--draws", type=int, default=200, help="tunings of two copies, for each case")
-    parser.add_argument("--results", type=Path, default=Path(__file__).parents[2] / "results" / "regret")
+    parser.add_argument("--results", type=Path, default=Path(__file__).parents[2] / "results" / "published" / "regret")
     args = parser.parse_args()
     if args.copies < 2 or args.draws < 1:
         parser.error("give at least --copies=2 and --draws=1")

@@ -172,7 +172,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m scripts.regret.ladders", description=__doc__)
     parser.add_argument("--searches", type=int, default=8, help="of each method")
     parser.add_argument("--file", type=Path, help="the benchmark whose protocol is followed; default: the packaged one")
-    parser.add_argument("--results", type=Path, default=Path(__file__).parents[2] / "results" / "regret")
+    parser.add_argument("--results", type=Path, default=Path(__file__).parents[2] / "results" / "published" / "regret")
     args = parser.parse_args()
     if args.searches < 1:
         parser.error(f"--searches={args.searches} must be at least 1")

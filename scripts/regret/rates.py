@@ -123,7 +123,7 @@ def main() -> None:
     parser.add_argument("overrides", nargs="*", help="of the problem or the tuning, such as trials=30")
     parser.add_argument("--searches", type=int, default=4, help="of each method")
     parser.add_argument("--draws", type=int, default=3, help="tunings of each pair of searches")
-    parser.add_argument("--results", type=Path, default=Path(__file__).parents[2] / "results" / "regret")
+    parser.add_argument("--results", type=Path, default=Path(__file__).parents[2] / "results" / "published" / "regret")
     args = parser.parse_args()
     if args.searches < 1 or args.draws < 1:
         parser.error("give at least --searches=1 and --draws=1")

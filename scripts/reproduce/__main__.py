@@ -1,8 +1,8 @@
 """Reproduce published results of other authors: `python -m scripts.reproduce`, or `make reproduce`.
 
-Makes the runs that have no summary in results/reproductions/runs, then writes the page beside it. Each summary is saved
-when its run ends, so the same command resumes after an interruption. MNIST is downloaded unless $DISTOPT_DATA or the
-cache has it.
+Makes the runs that have no summary in results/published/reproductions/runs, then writes the page beside it. Each
+summary is saved when its run ends, so the same command resumes after an interruption. MNIST is downloaded unless
+$DISTOPT_DATA or the cache has it.
 """
 
 import sys

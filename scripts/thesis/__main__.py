@@ -1,8 +1,8 @@
 """Reproduce CERN-THESIS-2017-103 at full size: `python -m scripts.thesis`, or `make thesis`.
 
-Makes the runs that have no summary in results/thesis/runs, then writes claims.md and its figures. Each summary is
-saved when its run ends, so the same command resumes after an interruption. MNIST is downloaded unless $DISTOPT_DATA or
-the cache has it.
+Makes the runs that have no summary in results/published/thesis/runs, then writes claims.md and its figures. Each
+summary is saved when its run ends, so the same command resumes after an interruption. MNIST is downloaded unless
+$DISTOPT_DATA or the cache has it.
 """
 
 import sys

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pandas as pd
 
-TABLE = Path(__file__).parents[2] / "results" / "thesis" / "published" / "agn_vs_aeasgd.csv"
+TABLE = Path(__file__).parents[2] / "results" / "published" / "thesis" / "published" / "agn_vs_aeasgd.csv"
 
 #: Figure 4.2, read by eye: the updates between two commits of a worker, in a run of ADAG with 20 workers and window 15
 STALENESS_CELL = (20, 15)

@@ -20,6 +20,7 @@ from distopt.runs.results import Run
 from scripts.tools.store import Planned, Store, Summary
 
 RESULTS = Path(__file__).parents[2] / "results"
+PUBLISHED = RESULTS / "published"
 Summarize = Callable[[str, Run], Summary]  # from a study's name and one of its runs
 
 
@@ -28,7 +29,7 @@ class Suite(NamedTuple):
 
     command: str
     description: str
-    folder: str  # below results/
+    folder: str  # below results/published/
     plan: Sequence[Planned]
     make: Callable[[Sequence[Planned], Store, Path, int], list[End]]  # as `carry_out`
     write: Callable[[Store, Path], list[str]]  # writes the page into a folder; returns lines to print
@@ -39,7 +40,7 @@ def main(suite: Suite, arguments: Sequence[str] | None = None) -> int:
     studies = list(dict.fromkeys(run.study for run in suite.plan))
     parser = argparse.ArgumentParser(prog=suite.command, description=suite.description)
     parser.add_argument("--runs", type=Path, default=RESULTS / f"{suite.folder}-runs", help="for the runs' folders")
-    parser.add_argument("--results", type=Path, default=RESULTS / suite.folder, help="a new folder repeats every run")
+    parser.add_argument("--results", type=Path, default=PUBLISHED / suite.folder, help="a new folder repeats every run")
     parser.add_argument("--cores", type=int, default=min(4, cores()), help="runs at a time, with up to 5 GB each")
     parser.add_argument("--list", action="store_true", help="only show what is left to run, and its cost")
     parser.add_argument("--only", nargs="*", choices=studies, help="run only these studies; none: only write the page")

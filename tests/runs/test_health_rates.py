@@ -32,7 +32,7 @@ def test_a_model_that_cannot_beat_the_class_frequencies_never_converges(stored):
 
 
 def test_the_reference_states_the_measured_rates(stored):
-    assert tabulate_errors(stored) in read(DOCS.parent / "results" / "health.md")
+    assert tabulate_errors(stored) in read(DOCS.parent / "results" / "published" / "health.md")
 
 
 def test_the_script_makes_the_stored_curves(stored, tmp_path, monkeypatch):

@@ -70,7 +70,10 @@ def read_optimizers(source):
     if source.startswith("tests/pytorch/"):  # which cannot be imported without PyTorch
         return set(re.findall(r"optimizer=(\w+)", (ROOT / source).read_text("utf-8")))
     stored = "thesis/runs/table" if source == "thesis" else f"reproductions/runs/{source}"
-    summaries = [json.loads(line) for line in (ROOT / "results" / f"{stored}.jsonl").read_text("utf-8").splitlines()]
+    summaries = [
+        json.loads(line)
+        for line in (ROOT / "results" / "published" / f"{stored}.jsonl").read_text("utf-8").splitlines()
+    ]
     if source == "thesis":
         return {summary["optimizer"] for summary in summaries}
     assert len(summaries) == len(REPRODUCTIONS[source].plan())

@@ -14,7 +14,7 @@ from scripts.reproduce.long_training.protocol import RATE, WINDOW
 from scripts.reproduce.published import ROOT
 from scripts.tools.store import Store
 
-RESULTS = ROOT / "results" / "reproductions" / protocol.NAME
+RESULTS = ROOT / "results" / "published" / "reproductions" / protocol.NAME
 
 
 def read_summaries():

@@ -17,7 +17,7 @@ from scripts.reproduce.verdicts import (
 )
 from scripts.tools.store import Store
 
-RESULTS = ROOT / "results" / "reproductions"
+RESULTS = ROOT / "results" / "published" / "reproductions"
 CURVE = {"updates": [0, 5, 10, 15, 20], "values": [0.5, 0.9, 0.2, None, 0.1]}
 
 

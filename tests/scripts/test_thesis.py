@@ -17,7 +17,7 @@ from scripts.thesis.verdicts import Check, Claim, Verdict
 from scripts.tools.plan import cost
 from scripts.tools.store import Planned, Store
 
-RESULTS = Path(__file__).parents[2] / "results" / "thesis"
+RESULTS = Path(__file__).parents[2] / "results" / "published" / "thesis"
 REPRODUCED, NOT_REPRODUCED, CONTRADICTED, INCONCLUSIVE, NOT_TESTED = Verdict
 
 

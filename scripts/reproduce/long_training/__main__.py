@@ -47,7 +47,7 @@ def measure_run(store: Store, planned: Planned, published: Store | None = None) 
 def main() -> None:
     """Make the missing runs, and write the results."""
     parser = argparse.ArgumentParser(prog=f"python -m scripts.reproduce.{NAME}", description=__doc__)
-    default = ROOT / "results" / "reproductions" / NAME
+    default = ROOT / "results" / "published" / "reproductions" / NAME
     parser.add_argument("--results", type=Path, default=default, help="a new folder repeats every run")
     parser.add_argument("--reuse", action="store_true", help="take over the published runs that the protocol still has")
     args = parser.parse_args()

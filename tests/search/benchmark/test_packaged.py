@@ -26,7 +26,7 @@ from scripts.benchmark.finalists import CONDITIONS, choose_finalists
 from scripts.tools import manual, mnist
 
 BENCHMARK = read_benchmark()
-FOLDER = RESULTS / "benchmark"
+FOLDER = RESULTS / "published" / "benchmark"
 TUTORIAL = manual.DOCS / "tutorials" / "new-optimizer.md"
 
 

@@ -86,6 +86,12 @@ class ProgressLine(ExitStack):
             _PART.reset(token)
             self.add_work(-part.left)
 
+    def expect(self, units: int) -> None:
+        """Correct the units that the current part has left. The total changes by as many."""
+        if part := _PART.get():
+            self.add_work(units - part.left)
+            part.left = units
+
     def add_work(self, units: int) -> None:
         """Raise the total, or lower it by a negative number."""
         self._left = max(0, self._left + units)
@@ -135,9 +141,12 @@ class ProgressLine(ExitStack):
     def describe(self) -> str:
         """Return the count, and the time left if that is known."""
         count = f"{self._done:,}/{self._done + self._left:,} {self._unit}"
-        end = self._expected_end
-        if end is None or not self._left or (seconds := end - self._clock()) <= 0:
+        if self._expected_end is None or not self._left:
             return count
+        now = self._clock()
+        seconds = self._expected_end - now
+        if seconds <= 0:  # the unit under way is slower than those before, and so may the others be
+            seconds = self._left * (self._timed_s + now - self._counted_at) / (self._timed_units + 1)
         return f"{count}  about {round_duration(seconds)} left"
 
     def _extrapolate(self) -> None:

@@ -30,8 +30,8 @@ def test_the_time_left_follows_from_new_work_and_counts_down():
     assert line.describe() == "102/112 trials  about 10 min left"
     clock.now += 180
     assert line.describe().endswith("about 7 min left")
-    clock.now += 1000
-    assert line.describe() == "102/112 trials"
+    clock.now += 1500
+    assert line.describe() == "102/112 trials  about 1.7 h left", "three trials took 1,800 s at least"
 
 
 @pytest.mark.parametrize(("taken", "count"), [(0, "0/10"), (4, "4/14"), (13, "13/23")])
@@ -41,6 +41,16 @@ def test_a_part_corrects_the_total_and_leaves_the_other_parts_their_share(taken,
         current_progress().advance(taken)
     current_progress().advance()
     assert line.describe() == f"{count} trials"
+
+
+def test_a_part_that_knows_better_what_it_has_left_changes_only_its_own_share():
+    line, _, _ = open_line(50)
+    with line, line.part("wan", 30):
+        line.advance(4)
+        line.expect(6)
+        assert line.describe() == "4/30 trials"
+        line.advance(5)
+    assert line.describe() == "9/29 trials"
 
 
 def test_without_a_terminal_a_day_of_trials_prints_few_lines():

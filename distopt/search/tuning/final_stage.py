@@ -10,6 +10,7 @@ from distopt.analysis.tuning.contest import rank_searches
 from distopt.analysis.tuning.tuned import Tuned
 from distopt.analysis.verdicts import Verdict
 from distopt.metrics.looks import LOOKS
+from distopt.runner.progress import current_progress
 from distopt.search.tuning.search import Search, Task
 
 Contest = Sequence[tuple[Task, Tuned]]  # all searches on one workload
@@ -44,6 +45,7 @@ def add_seeds(contests: Sequence[Contest], extend: Extend) -> list[list[Tuned]]:
         if affordable <= 0:
             return [[searches[key] for key in keys] for keys in keys_by_contest]
         calls = [(tasks[key], searches[key], min(count, affordable)) for key, count in missing.items()]
+        current_progress().expect(sum(count for _, _, count in calls))
         for key, extended in zip(missing, extend(calls), strict=True):
             unspent -= sum(map(measure_run, extended.added[len(searches[key].added) :]))
             searches[key] = extended

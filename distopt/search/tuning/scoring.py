@@ -122,7 +122,7 @@ class Scorer:
         return Path(self._task.contender.config().output)
 
     def count_trials(self, trials: int) -> None:
-        """Advance the progress line by the trials whose runs were made since the last call."""
+        """Advance the progress line by the trials or final runs that were made since the last call."""
         current_progress().advance(trials, reused=not self._has_trained)
         self._has_trained = False
 

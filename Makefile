@@ -20,11 +20,12 @@ PEERS := build/peers
 CUDA := build/cuda
 NVCC := nvidia-cuda-nvcc-cu12==12.9.86
 SAME_PYTHON = $(if $(filter file,$(origin PYTHON)),true,test "$$($(PYTHON) -V)" = "$$($(BIN)/python -V)")
-SHARD = $(shell cat .ci/shard)
+QUICK := -m "not slow" --ignore=tests/pytorch
+SHARD = $(shell .ci/choose-shard)
 BATCHES = $(addprefix $(shell date +%Y%m%d),0 1 2 3)
 MAIN_JOB := optimizer=adag workers=16
 
-.PHONY: run test test-changed test-ci test-gpu-compile test-thorough test-all test-durations test-lowest run-newest pins check-pins fuzz chaos plots lint docs images bench thesis reproduce benchmark clean FORCE
+.PHONY: help run test test-ci test-all test-gpu-compile check-lowest run-newest pins check-pins fuzz chaos plots lint docs images speed thesis reproduce benchmark clean FORCE
 .DEFAULT_GOAL := $(READY)
 
 ifneq ($(IS_USERS),)
@@ -74,38 +75,30 @@ $(CUDA)/.ready: $(RUNTIME)
 	  && $(PIP_INSTALL) --quiet --no-deps --target $(CUDA) jax-cuda12-plugin==$$version jax-cuda12-pjrt==$$version $(NVCC)
 	touch $@
 
+help:  ## this list
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-18s%s\n", $$1, $$2 }' Makefile
+
 run: $(RUNTIME)  ## the README's first run: ADAG on the digits, with 16 workers on real processes
 	$(BIN)/distopt run $(MAIN_JOB)
 
-test: $(READY)  ## the quick tests: the cheapest cases, every command and launcher, one real Ray run, a browser
-	DISTOPT_TESTS_XLA_LEVEL=0 $(BIN)/python -m pytest -n 2 --tiers=quick --ignore=tests/pytorch
+test: $(READY)  ## the tests that are not slow, with every command and launcher, one real Ray run and a browser
+	DISTOPT_TESTS_XLA_LEVEL=0 $(BIN)/python -m pytest -n 2 $(QUICK)
 
-test-changed: $(READY)  ## the test files near what has changed since the last push, or since BASE=COMMIT
-	$(BIN)/python -m scripts.changed_tests $(BASE)
+test-ci: $(EXTRAS)  ## what CI adds to `make test`: PyTorch, the laws, and a tenth of the slow tests; SHARD=0 to 9 names it
+	$(BIN)/python -m pytest -n 2 --ci-shard=$(SHARD)
 
-test-ci: $(EXTRAS)  ## what CI runs after `make test`: the other cheap cases, each Ray mechanism, one shard and one part of the repetitions; SHARD= names others
-	$(BIN)/python -m pytest -n 2 --tiers=core,shard-$(SHARD),repetitions-$(SHARD)
+test-all: $(EXTRAS)  ## every test; about three hours on two cores
+	$(BIN)/python -m pytest -n 2
 
 test-gpu-compile: $(READY) $(CUDA)/.ready  ## compile programs for an A100, which needs Linux and 600 MB of packages, but no GPU
 	PYTHONPATH="$(abspath $(CUDA))" XLA_FLAGS="--xla_gpu_cuda_data_dir='$(abspath $(CUDA))/nvidia/cuda_nvcc'" JAX_PLATFORMS=cpu \
 	  JAX_ENABLE_COMPILATION_CACHE=false $(BIN)/python -m pytest -n 2 -rP tests/gpu/compile_*.py
 
-test-thorough: $(EXTRAS)  ## the quick and core tests and all shards
-	$(BIN)/python -m pytest -n 2 --tiers=quick,core,shards
-
-test-all: $(EXTRAS)  ## these, and their repetitions with other settings
-	$(BIN)/python -m pytest -n 2
-
-test-durations: $(EXTRAS)  ## add new cases to the table of durations, with an empty cache; TESTS=FILE measures a file again
-	rm -rf build/programs
-	JAX_COMPILATION_CACHE_DIR="$(CURDIR)/build/programs" JAX_PERSISTENT_CACHE_MIN_COMPILE_TIME_SECS=0 \
-	  $(BIN)/python -m pytest -n 2 -m "not repetition" --record-durations $(or $(TESTS),--unmeasured) || test $$? = 5
-
-test-lowest: $(READY)  ## the quick and tracker tests with every dependency at its lower bound
+check-lowest: $(READY)  ## `make test` and the trackers' tests with every dependency at its lower bound
 	$(PYTHON) -m venv --clear $(LOWEST)
 	$(BIN)/python -m scripts.lowest > $(LOWEST)/bounds.txt
 	$(LOWEST)/bin/python -m pip install --quiet --constraint $(LOWEST)/bounds.txt --editable '.[dev]'
-	$(LOWEST)/bin/python -m pytest -n 2 --tiers=quick
+	$(LOWEST)/bin/python -m pytest -n 2 $(QUICK)
 	$(LOWEST)/bin/python -m pytest tests/runner/trackers
 
 run-newest:  ## the main job with the newest release of every dependency; name the newest Python, as in PYTHON=python3.14
@@ -156,7 +149,7 @@ images: $(READY)  ## every image of the manual, from the commands on its pages: 
 	rm -rf build/images
 	$(BIN)/python -m scripts.images
 
-bench: $(EXTRAS)  ## speed and memory, also beside other libraries if they can be installed; about an hour; resumable
+speed: $(EXTRAS)  ## speed and memory, also beside other libraries if they can be installed; about an hour; resumable
 	-$(MAKE) $(PEERS)/.ready
 	$(BIN)/python -m scripts.bench --publish
 
@@ -170,5 +163,5 @@ reproduce: $(EXTRAS)  ## published results of others: makes the runs that result
 benchmark: $(READY)  ## the controls, baselines, challenges and finalists that the packaged benchmark lacks (all: about 15 hours on two cores); resumable
 	$(BIN)/python -m scripts.benchmark
 
-clean:
+clean:  ## remove what make has installed and built
 	rm -rf $(if $(IS_USERS),,$(VENV)) build dist *.egg-info

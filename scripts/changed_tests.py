@@ -1,4 +1,4 @@
-"""Run the test files near what has changed since a commit; see `make test-changed`.
+"""Run the test files near what has changed since a commit.
 
     python -m scripts.changed_tests [--list] [BASE]
 
@@ -73,7 +73,7 @@ def _select_by_folder(path: Path) -> list[Path]:
 
 
 def main() -> int:
-    """Print the selected files and run them without their repetitions; return pytest's exit code."""
+    """Print the selected files and run them; return pytest's exit code."""
     parser = argparse.ArgumentParser(prog="python -m scripts.changed_tests", description=__doc__)
     parser.add_argument("base", nargs="?", help="default: the last commit that was pushed, or else HEAD")
     parser.add_argument("--list", action="store_true", help="only print the files")
@@ -92,7 +92,7 @@ def main() -> int:
     print(*tests, sep="\n", flush=True)
     if args.list:
         return 0
-    return subprocess.run([sys.executable, "-m", "pytest", "-n", "2", "-m", "not repetition", *tests]).returncode
+    return subprocess.run([sys.executable, "-m", "pytest", "-n", "2", *tests]).returncode
 
 
 if __name__ == "__main__":

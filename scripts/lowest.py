@@ -1,4 +1,4 @@
-"""Print constraints that pin what users install to the lower bounds of `pyproject.toml`; see `make test-lowest`."""
+"""Print constraints that pin what users install to the lower bounds of `pyproject.toml`; see `make check-lowest`."""
 
 import re
 import tomllib

@@ -1,4 +1,4 @@
-"""The environment of all tests. The plugins in `tests/suite` select, schedule and measure them."""
+"""The environment of all tests. The plugins in `tests/suite` select and schedule them."""
 
 import gc
 import os
@@ -16,7 +16,7 @@ from distopt.schema import epochs
 from distopt.system.files import programs
 from tests.suite import IS_MAIN_PROCESS, ROOT, SCRATCH_VARIABLE
 
-pytest_plugins = ["tests.suite.ray_cluster", "tests.suite.options", "tests.suite.scheduling"]
+pytest_plugins = ["tests.suite.ray_cluster", "tests.suite.shards", "tests.suite.scheduling"]
 if os.environ.get("DISTOPT_STRICT_TESTS"):
     pytest_plugins.append("tests.suite.strictness")
 

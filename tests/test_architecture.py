@@ -42,6 +42,7 @@ def test_the_functions_that_the_page_names_are_there() -> None:
             assert re.search(rf"(def|class) {name.rpartition('.')[2]}\b", source), f"{path} has no {name}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("words", [["--help"], ["list", "optimizers"], ["compare", "runs"], ["run", "-h"]])
 def test_light_commands_start_without_jax_and_ray(tmp_path: Path, words: list[str]) -> None:
     folders.sweep(tmp_path / "runs", ["agn", "adag"])
@@ -56,6 +57,7 @@ main({words})
     assert ended.stdout.splitlines()[-1] == "imported: []", ended.stdout
 
 
+@pytest.mark.slow
 def test_training_begins_without_what_only_results_need() -> None:
     late = {"pandas", "scipy", "matplotlib", "ray", "sklearn"}
     program = f"import sys, distopt.runner.run; print(sorted({late} & set(sys.modules)))"

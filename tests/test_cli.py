@@ -14,7 +14,6 @@ from distopt.cli import COMMANDS, main
 from distopt.config import GROUPS
 from distopt.runs import results
 from scripts.tools.processes import EXECUTABLE, LIMIT_S, distopt
-from tests.marks import repetition
 
 TINY = ("run", "launcher=sim", "workers=2", "epochs=2", "evaluate.points=2")
 
@@ -33,6 +32,7 @@ def run(home: Path) -> Path:
     return home / "results" / "first"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS)
 def test_help_is_there_for_every_command(command: str, tmp_path: Path) -> None:
     ended = distopt(command, "--help", cwd=tmp_path)
@@ -41,6 +41,7 @@ def test_help_is_there_for_every_command(command: str, tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_wrong_usage_is_told_apart_from_failure(tmp_path: Path) -> None:
     assert distopt("nonsense", cwd=tmp_path).returncode == 2
     failed = distopt("replay", "nowhere", cwd=tmp_path)
@@ -49,6 +50,7 @@ def test_wrong_usage_is_told_apart_from_failure(tmp_path: Path) -> None:
     assert "Traceback" not in failed.stderr
 
 
+@pytest.mark.slow
 def test_a_run_leaves_the_whole_contract(run: Path) -> None:
     files = {path.name for path in run.iterdir()}
     assert files == {
@@ -76,6 +78,7 @@ def test_doctor_tells_what_there_is(tmp_path: Path) -> None:
     assert told["datasets"]["digits"]
 
 
+@pytest.mark.slow
 def test_a_replay_is_identical_until_something_is_changed(run: Path, tmp_path: Path) -> None:
     same = distopt("replay", str(run), cwd=tmp_path)
     assert (same.returncode, same.stdout.partition(":")[0]) == (0, "identical")
@@ -90,6 +93,7 @@ def test_a_replay_is_identical_until_something_is_changed(run: Path, tmp_path: P
     assert list(tmp_path.iterdir()) == [changed]
 
 
+@pytest.mark.slow
 def test_a_replay_with_two_neighbouring_commits_swapped_is_different(run: Path, tmp_path: Path) -> None:
     swapped = shutil.copytree(run, tmp_path / "swapped")
     commits = pd.read_parquet(run / "commits.parquet")
@@ -100,6 +104,7 @@ def test_a_replay_with_two_neighbouring_commits_swapped_is_different(run: Path, 
     assert distopt("replay", str(swapped), cwd=tmp_path).returncode == 1
 
 
+@pytest.mark.slow
 def test_a_sweep_goes_on_after_a_failure_and_ends_with_a_table(tmp_path: Path) -> None:
     ended = distopt("run", "-m", *TINY[1:], "optimizer=agn,adag", "workers=2,5000", cwd=tmp_path)
     assert ended.returncode == 1
@@ -113,6 +118,7 @@ def test_a_sweep_goes_on_after_a_failure_and_ends_with_a_table(tmp_path: Path) -
     assert "temporal efficiency" in table
 
 
+@pytest.mark.slow
 def test_an_existing_name_is_refused_and_the_old_run_untouched(run: Path, home: Path) -> None:
     before = {path: path.read_bytes() for path in run.rglob("*") if path.is_file()}
     ended = distopt(*TINY, "name=first", "seed=1", cwd=home)
@@ -121,6 +127,7 @@ def test_an_existing_name_is_refused_and_the_old_run_untouched(run: Path, home: 
     assert {path: path.read_bytes() for path in run.rglob("*") if path.is_file()} == before
 
 
+@pytest.mark.slow
 def test_a_run_that_diverges_says_where_and_keeps_its_records(tmp_path: Path) -> None:
     explosive = ("model=rosenbrock", "dataset=none", "local=sgd", "local.learning_rate=0.002", "optimizer=downpour")
     ended = distopt(*TINY, *explosive, "workers=4", "stop.updates=10000", "name=high", cwd=tmp_path)
@@ -132,18 +139,19 @@ def test_a_run_that_diverges_says_where_and_keeps_its_records(tmp_path: Path) ->
     assert ended.stdout.splitlines()[-1] == f"results: {run.folder}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "said"),
     [
         (["optimizer=adagg", "worker=2"], ["did you mean adag?", "did you mean workers?"]),
-        repetition(["workers=0", "batch_size=0"], ["workers=0", "batch_size=0"]),
-        repetition(["dataset=csv", "dataset.file=missing.csv"], ["missing.csv"]),
+        (["workers=0", "batch_size=0"], ["workers=0", "batch_size=0"]),
+        (["dataset=csv", "dataset.file=missing.csv"], ["missing.csv"]),
         (["dataset=csv", "dataset.file=damaged.csv"], ["damaged.csv"]),
-        repetition(["model=cnn", "dataset=none", "stop.updates=1"], ["cnn"]),
-        repetition(["model=mlp_thesis"], ["28x28"]),
-        repetition(["launcher=replay"], ["launcher.trace"]),
-        repetition(["~epochs"], ["epochs"]),
-        repetition(["optimizer=null"], ["optimizer"]),
+        (["model=cnn", "dataset=none", "stop.updates=1"], ["cnn"]),
+        (["model=mlp_thesis"], ["28x28"]),
+        (["launcher=replay"], ["launcher.trace"]),
+        (["~epochs"], ["epochs"]),
+        (["optimizer=null"], ["optimizer"]),
     ],
 )
 def test_mistakes_are_told_in_short_and_leave_nothing(tmp_path: Path, overrides: list[str], said: list[str]) -> None:
@@ -156,6 +164,7 @@ def test_mistakes_are_told_in_short_and_leave_nothing(tmp_path: Path, overrides:
     assert not (tmp_path / "results").exists()
 
 
+@pytest.mark.slow
 def test_the_configuration_can_be_shown_without_a_run(tmp_path: Path) -> None:
     ended = distopt("run", "--cfg", "job", "optimizer=agn", cwd=tmp_path)
     assert ended.returncode == 0, ended.stderr
@@ -170,6 +179,7 @@ def folders(output: str) -> list[str]:
     return [line.removeprefix("results: ") for line in output.splitlines() if line.startswith("results: ")]
 
 
+@pytest.mark.slow
 def test_seeds_are_runs_like_any_other_and_finished_ones_are_not_repeated(tmp_path: Path) -> None:
     first = distopt("run", *SWEPT, "seed=1", cwd=tmp_path)
     (alone,) = folders(first.stdout)
@@ -183,6 +193,7 @@ def test_seeds_are_runs_like_any_other_and_finished_ones_are_not_repeated(tmp_pa
     assert folders(again.stdout) == [zero, one]
 
 
+@pytest.mark.slow
 def test_seeds_that_make_no_sense_are_refused(tmp_path: Path) -> None:
     for seeds in ("[0,0]", "[-1]", "[]", "3"):
         refused = distopt("run", *SWEPT, f"seeds={seeds}", cwd=tmp_path)
@@ -190,6 +201,7 @@ def test_seeds_that_make_no_sense_are_refused(tmp_path: Path) -> None:
         assert "seeds=" in refused.stderr
 
 
+@pytest.mark.slow
 def test_a_run_goes_on_when_nobody_reads_what_it_prints(tmp_path: Path) -> None:
     command = [EXECUTABLE, "run", "launcher=sim", "epochs=1", "name=run", f"output={tmp_path}"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, cwd=tmp_path) as process:
@@ -200,6 +212,7 @@ def test_a_run_goes_on_when_nobody_reads_what_it_prints(tmp_path: Path) -> None:
     assert (tmp_path / "run" / "plots" / "loss_accuracy.png").is_file()
 
 
+@pytest.mark.slow
 def test_help_begins_with_examples_and_the_list_fits_100_columns(tmp_path: Path, monkeypatch, capsys) -> None:
     shown = distopt("--help", cwd=tmp_path).stdout
     assert [line.split()[:2] for line in shown.splitlines()[4:7]] == [

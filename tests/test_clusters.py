@@ -32,6 +32,7 @@ def instructions() -> list[tuple[str, list[str]]]:
     return [(line.split()[0], shlex.split(line)[1:]) for line in text.splitlines() if line]
 
 
+@pytest.mark.slow
 def test_the_image_has_all_that_the_package_is_made_of(tmp_path: Path) -> None:
     for instruction, words in instructions():
         if instruction == "COPY":
@@ -57,6 +58,7 @@ def test_the_image_has_the_versions_that_the_tests_ran_with() -> None:
     assert f"Programming Language :: Python :: {python[1]}" in (ROOT / "pyproject.toml").read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("file", "resource"), [("rayjob.yaml", "cpu"), ("rayjob-gpu.yaml", "nvidia.com/gpu")])
 def test_the_job_has_the_fields_of_kuberay_and_runs_a_valid_command(file: str, resource: str) -> None:
     job = yaml.safe_load((FILES / file).read_text())

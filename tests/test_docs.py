@@ -31,7 +31,6 @@ from scripts.images.__main__ import NAMES
 from scripts.images.examples import EXAMPLES, TRAINING
 from scripts.tools import browser
 from scripts.tools.manual import BLOCK, DOCS, blocks, commands, read, write_sources
-from tests.marks import repetition
 
 ROOT = DOCS.parent
 README, QUICKSTART = ROOT / "README.md", DOCS / "quickstart.md"
@@ -72,16 +71,19 @@ def site(tmp_path_factory):
     return folder
 
 
+@pytest.mark.slow
 def test_the_site_builds_without_a_warning_and_links_every_page(site):
     sidebar = read(site / "docs" / "security.html")
     assert [page.stem for page in (*PAGES, *METHODS) if f'{page.stem}.html"' not in sidebar] == ["security"]
 
 
+@pytest.mark.slow
 def test_the_site_loads_nothing_from_other_hosts(site):
     remote = re.compile(r'<(script|link|img|iframe)\b[^>]*(src|href)="(https?:)?//')
     assert [file.name for file in site.rglob("*.html") if remote.search(read(file))] == []
 
 
+@pytest.mark.slow
 def test_no_answer_equation_or_signature_is_clipped_in_a_browser(site):
     if not (executable := browser.executable()):
         pytest.skip(f"no browser: none of {', '.join(browser.NAMES)} is installed")
@@ -129,6 +131,7 @@ def own(tmp_path):
     return str(tmp_path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("page", COMPOSED, ids=named)
 def test_commands_parse_and_compose(page, own, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -157,6 +160,7 @@ def test_commands_parse_and_compose(page, own, tmp_path, monkeypatch):
                 validate(run.config)
 
 
+@pytest.mark.slow
 @pytest.mark.figures
 def test_the_quickstart_ends_with_a_figure_and_a_table(tmp_path, monkeypatch, capsys, shipped_epochs):
     monkeypatch.chdir(tmp_path)
@@ -174,6 +178,7 @@ def test_the_quickstart_ends_with_a_figure_and_a_table(tmp_path, monkeypatch, ca
     assert sorted(rows) == ["DiLoCo", "Local SGD", "Synchronous SGD"]
 
 
+@pytest.mark.slow
 def test_a_model_in_a_file_is_trained_used_exported_and_trained_on(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     model, use = re.findall(r"^```python\n(.*?)^```", read(OWN), re.MULTILINE | re.DOTALL)
@@ -186,6 +191,7 @@ def test_a_model_in_a_file_is_trained_used_exported_and_trained_on(tmp_path, mon
     assert Path("results/first/model.safetensors").is_file()
 
 
+@pytest.mark.slow
 @pytest.mark.figures
 def test_a_method_goes_through_a_papers_experiments_to_its_archive(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -206,6 +212,7 @@ def test_a_method_goes_through_a_papers_experiments_to_its_archive(tmp_path, mon
     assert script.count(b"\ndistopt run -m ") == len(fingerprints)  # the sweeps have some runs in common
 
 
+@pytest.mark.slow
 def test_every_top_level_function_has_an_example_that_works(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     docstrings = [
@@ -226,18 +233,21 @@ def test_the_manual_lists_the_arguments_that_a_module_gets():
 PREDICTIONS = [block.split("\n\n") for block in BLOCK.findall(read(DOCS / "simulation.md")) if "\n\n" in block]
 
 
-@pytest.mark.parametrize(("command", "shown"), [repetition(*PREDICTIONS[0]), *PREDICTIONS[1:]])
+@pytest.mark.slow
+@pytest.mark.parametrize(("command", "shown"), PREDICTIONS)
 def test_predictions_are_what_the_command_prints(capsys, command, shown):
     assert main(shlex.split(command.replace("\\\n", " "))[1:]) == 0
     printed = capsys.readouterr().out.splitlines()
     assert [line for line in shown.splitlines() if line not in printed] == []
 
 
+@pytest.mark.slow
 def test_the_first_run_of_the_readme_has_its_accuracy(tmp_path, shipped_epochs):
     run = distopt.run([*commands(README)[0][1:], "launcher=sim", f"output={tmp_path}"])
     assert run.summary["validation_accuracy_final"] == pytest.approx(0.96, abs=0.01)
 
 
+@pytest.mark.slow
 def test_the_optimizer_of_the_readme_is_local_sgd_with_a_median(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     write_sources(README)
@@ -247,6 +257,7 @@ def test_the_optimizer_of_the_readme_is_local_sgd_with_a_median(tmp_path, monkey
         np.testing.assert_allclose(own.params[name], array, atol=1e-5)
 
 
+@pytest.mark.slow
 def test_the_readme_counts_the_methods_and_the_citation_has_the_version():
     assert f"[{len(descriptions('optimizer'))} methods]" in read(README)
     version = re.search(r'^version = "(.*)"', read(ROOT / "pyproject.toml"), re.MULTILINE)[1]
@@ -281,6 +292,7 @@ def test_one_command_draws_every_image():
     assert all(example.commands()[0][0] in TRAINING for example in EXAMPLES.values())
 
 
+@pytest.mark.slow
 def test_the_study_and_the_experiment_of_the_guides_are_valid(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("mine.yaml").write_text(*blocks(DOCS / "tuning.md", "yaml"))

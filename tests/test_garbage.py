@@ -9,6 +9,8 @@ import pytest
 
 from distopt.system.garbage import look_as_usual, look_rarely
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(autouse=True)
 def thresholds() -> Iterator[None]:

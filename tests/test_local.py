@@ -30,6 +30,7 @@ def test_every_method_has_a_yaml() -> None:
     assert set(local.MAKERS) == set(config.choices("local"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", local.MAKERS)
 def test_yaml_builds_and_descends(name: str) -> None:
     settings = dict(config.compose([f"local={name}"])["local"])
@@ -61,6 +62,7 @@ def test_steps(settings: dict[str, Any], expected: list[float]) -> None:
     np.testing.assert_allclose(steps(settings, [2.0, 1.0]), expected, rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_gradients_are_clipped_before_anything_else() -> None:
     """The norm of (3, 4) is 5; momentum then sums what is left of it."""
     settings = {"name": "momentum", "learning_rate": 0.1, "momentum": 0.5, "clip_norm": 2.5}
@@ -72,6 +74,7 @@ def test_gradients_are_clipped_before_anything_else() -> None:
     assert steps(settings, [1.0]) == steps(settings | {"clip_norm": None}, [1.0])
 
 
+@pytest.mark.slow
 def test_incoming_weights_are_projected_after_the_step_and_nothing_else_is() -> None:
     """Columns of a dense kernel, and features of a convolution; biases and vectors called kernel are no units."""
     kernels = Parameter.from_rank("dense/kernel", 2), Parameter.from_rank("conv/kernel", 4)
@@ -99,6 +102,7 @@ def test_incoming_weights_are_projected_after_the_step_and_nothing_else_is() -> 
     jax.tree.map(np.testing.assert_array_equal, inside, outside)
 
 
+@pytest.mark.slow
 def test_the_mean_of_workers_keeps_the_bound_and_a_model_without_units_is_refused() -> None:
     bounded = SGD | {"learning_rate": 1.0, "max_norm": 0.7}
     task = {"model": {"name": "logistic"}, "data": blobs(), "batch_size": 4}

@@ -47,6 +47,7 @@ def step(given: dict[str, Any], gradient: Any, params: Any = None) -> Any:
     return jax.jit(lambda g, theta: method.update(g, method.init(theta), theta)[0])(gradient, params)
 
 
+@pytest.mark.slow
 def test_singular_values_after_five_rounds() -> None:
     """Of a matrix of Frobenius norm 1; a value that is left at 0 stays there."""
     expected = {1.0: 0.696436, 0.5: 0.765439, 0.1: 0.712120, 0.01: 0.698917, 0.001: 0.470544}
@@ -59,6 +60,7 @@ def test_singular_values_after_five_rounds() -> None:
         assert u[:, 0] @ found @ v[:, 0] == pytest.approx(after, abs=2e-4)
 
 
+@pytest.mark.slow
 def test_steps_of_matrices_know_neither_the_size_of_gradients_nor_which_side_is_longer() -> None:
     wide = jnp.asarray(np.random.default_rng(0).normal(size=(4, 9)), jnp.float32)
     found, larger, tall = (step(MUON, {"a": {"kernel": g}})["a"]["kernel"] for g in (wide, 100 * wide, wide.T))
@@ -69,6 +71,7 @@ def test_steps_of_matrices_know_neither_the_size_of_gradients_nor_which_side_is_
     assert values.max() < 1.14
 
 
+@pytest.mark.slow
 def test_stacked_layers_are_orthogonalised_each_for_itself_and_kernels_of_convolutions_as_one_matrix() -> None:
     rng = np.random.default_rng(0)
     layers, window = (jnp.asarray(rng.normal(size=shape), jnp.float32) for shape in ((6, 4, 5), (3, 3, 2, 5)))
@@ -82,6 +85,7 @@ def test_stacked_layers_are_orthogonalised_each_for_itself_and_kernels_of_convol
     np.testing.assert_allclose(found.reshape(18, 5), flat, atol=1e-5)
 
 
+@pytest.mark.slow
 def test_each_group_decays_by_its_own_rate() -> None:
     nothing = {"a": {"kernel": jnp.zeros((2, 2)), "bias": jnp.zeros(2)}}
     given = MUON | {"learning_rate": 0.1, "adam_learning_rate": 0.01, "weight_decay": 0.5}
@@ -96,11 +100,13 @@ def test_a_model_without_matrices_is_refused() -> None:
         experiment("averaging", local=MUON)
 
 
+@pytest.mark.slow
 def test_lion_steps_by_signs() -> None:
     given = settings("lion", learning_rate=0.1, weight_decay=0.5)
     np.testing.assert_allclose(step(given, jnp.array([3.0, -0.01])), [-0.1 - 0.05, 0.1 - 0.05], rtol=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["schedule_free_sgd", "schedule_free_adamw"])
 def test_schedule_free_methods_average_where_they_were(name: str) -> None:
     """With a constant rate x is the mean of all z, and y lies between the two; the first z is x."""
@@ -167,6 +173,7 @@ def labelled(learning_rate=0.01):
 """
 
 
+@pytest.mark.slow
 def test_a_schedule_free_method_from_a_file_is_treated_as_the_packaged_one(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "mine.py").write_text(FROM_FILE)

@@ -74,6 +74,7 @@ def test_the_installed_wheel_composes_and_validates_away_from_the_checkout(wheel
     assert {(row["workload"], row["optimizer"]) for row in rows} >= {("mnist", "diloco"), ("text", "adag")}
 
 
+@pytest.mark.slow
 def test_importing_the_package_is_light(tmp_path: Path) -> None:
     program = (
         "import sys, distopt, distopt.cli; print(sorted({'jax', 'ray', 'pandas', 'matplotlib'} & set(sys.modules)))"

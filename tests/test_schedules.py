@@ -27,6 +27,7 @@ def factors(settings: dict[str, Any], clocks: np.ndarray) -> list[float]:
     return [float(schedule.factor(Clock(np.float32(s), np.float32(1), np.float32(T)))) for s in clocks]
 
 
+@pytest.mark.slow
 def test_every_schedule_builds_as_shipped() -> None:
     for name in config.choices("schedule"):
         built = schedules.build(dict(config.compose([f"schedule={name}"])["schedule"]))
@@ -64,6 +65,7 @@ def test_factors(settings: dict[str, Any], expected: Any) -> None:
         np.testing.assert_allclose(found[:10], np.arange(1, 11) / 10, rtol=1e-6)
 
 
+@pytest.mark.slow
 def test_stairs_of_inverse_time_are_exact_when_compiled() -> None:
     for period in (7, 41, 47, 50, 61):
         schedule = schedules.build(INVERSE | {"period": period, "staircase": True})

@@ -126,11 +126,13 @@ print("as before")
 """
 
 
+@pytest.mark.slow
 def test_an_application_that_uses_hydra_finds_it_as_it_was(tmp_path: Path) -> None:
     ended = subprocess.run([sys.executable, "-c", CALLER], cwd=tmp_path, capture_output=True, text=True)
     assert ended.stdout.strip() == "as before", ended.stderr
 
 
+@pytest.mark.slow
 def test_python_takes_a_string_as_well_as_a_list(tmp_path: Path) -> None:
     plane = "launcher=sim model=booth dataset=none local=sgd local.learning_rate=0.01 workers=2 stop.updates=4"
     run = distopt.run(f"{plane} optimizer=agn output={tmp_path}")

@@ -14,7 +14,7 @@ ROOT = Path(__file__).parents[2]
 MEASURED = ROOT / "results" / "published" / "performance" / "measured.json"
 INTRODUCTION = """# Speed and memory
 
-Measured on {machine}, with `make bench`.
+Measured on {machine}, with `make speed`.
 
 A figure with a range in parentheses is the median of repeated runs, which alternated with those it is compared with.
 The ratio is the first figure divided by the second. [The method](README.md) explains the rows.

@@ -11,9 +11,8 @@ from distopt.schema.choices import descriptions
 from distopt.training.building import build
 from tests.absences.tools import CONTINUE, ENGINES, ROUNDS, write_trace
 from tests.clients.tools import trained
-from tests.marks import mark_repetitions
 
-pytestmark = pytest.mark.vectorized
+pytestmark = [pytest.mark.slow, pytest.mark.vectorized]
 
 TOLERANCE = 0.01  # of the norm of the final parameters and model state
 NEAR_END = 0.9  # share of the run after which the outage begins; a convex run forgets an earlier one
@@ -104,17 +103,17 @@ def find_bound(name):
     return EXCEPTIONS[name][0] if name in EXCEPTIONS else TOLERANCE
 
 
-@pytest.mark.parametrize("name", mark_repetitions(descriptions("optimizer"), ["averaging", "downpour"]))
+@pytest.mark.parametrize("name", descriptions("optimizer"))
 def test_one_brief_outage_hardly_changes_the_result(tmp_path, task, name):
     assert measure_deviation(tmp_path, task, name) < find_bound(name)
 
 
-@pytest.mark.parametrize("name", mark_repetitions(["averaging", "downpour"], ["averaging"]))
+@pytest.mark.parametrize("name", ["averaging", "downpour"])
 def test_nor_does_it_in_a_vectorized_simulation(tmp_path, task, name):
     assert measure_deviation(tmp_path, task, name, ENGINES["batched"]) < find_bound(name)
 
 
-@pytest.mark.parametrize("name", mark_repetitions(FAMILIES, ["averaging"]))
+@pytest.mark.parametrize("name", FAMILIES)
 def test_the_law_fails_if_a_worker_returns_with_its_initial_state(tmp_path, monkeypatch, task, name):
     restart = Single._restart
 

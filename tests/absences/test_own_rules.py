@@ -5,7 +5,7 @@ import pytest
 from distopt.training.checks.absent_clients import warn_of_client_starts
 from tests.absences.tools import HALF_ABSENT, ROUNDS, assert_trace_equals_sampling, build_task, write_trace
 
-pytestmark = pytest.mark.vectorized
+pytestmark = [pytest.mark.slow, pytest.mark.vectorized]
 
 RULES = """
 from jax.tree import map

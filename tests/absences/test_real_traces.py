@@ -25,6 +25,7 @@ def run_task(tmp_path, overrides):
     return distopt.run(list_overrides(f"{overrides} output={tmp_path / 'runs'}"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("header", "rows", "spans"),
     [
@@ -40,6 +41,7 @@ def test_a_run_says_if_it_never_meets_its_trace(tmp_path, header, rows, spans):
     assert spans in summary(run) if spans else describe_unmet_trace(run) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "rows"),
     [
@@ -65,6 +67,7 @@ def test_a_window_that_begins_within_the_time_budget_counts(tmp_path):
     assert run.summary["time_s"] == pytest.approx(3.9, abs=0.05)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("rows", "is_named"), [("3,0.05,", True), ("3,0.05,900", True), ("3,0.05,0.06", False)])
 def test_a_departure_that_stops_a_method_is_named(tmp_path, rows, is_named):
     run = run_task(tmp_path, f"optimizer=ringleader stop.updates=200 evaluate.every=50 {write_trace(tmp_path, rows)}")
@@ -86,6 +89,7 @@ def test_durations_are_refused_with_their_type(tmp_path):
         read_absences(str(path))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "text", ["Worker;Step_s\n1;0,5\n0;0,25\n1;1,5\n", "step_s\tworker\n0.5\t1\n\n0.25\t0\n1.5\t1\n"]
 )
@@ -97,6 +101,7 @@ def test_step_times_are_read_in_any_dialect_and_repeat_within_a_time_budget(tmp_
     assert run.commits["time_s"].unique() == pytest.approx([0.5, 2, 2.5, 4, 4.5, 6], abs=0.05)
 
 
+@pytest.mark.slow
 def test_rounds_of_many_sizes_are_vectorized_only_in_long_runs(tmp_path):
     trace = write_trace(tmp_path, " ".join(f"{worker},{worker},9" for worker in range(1, 5)), ROUNDS)
     overrides = "optimizer=averaging workers=8 launcher.width=null"

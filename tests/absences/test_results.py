@@ -31,6 +31,7 @@ def runs(tmp_path_factory):
     return [run_task(folder, f"{STEADY} {trace} {policy}") for policy in ("", f"{CONTINUE} stop.updates=12")]
 
 
+@pytest.mark.slow
 def test_the_useful_share_is_in_summary_and_comparison(runs, capsys):
     waiting, going_on = runs
     assert waiting.summary["useful_share"] == pytest.approx(3 / 5.1)
@@ -45,6 +46,7 @@ def test_dropped_and_refused_commits_are_not_useful():
     assert useful_share(commits, 5.0, 2) == 0.1
 
 
+@pytest.mark.slow
 def test_a_run_that_waits_long_names_the_setting(runs, tmp_path):
     waiting, going_on = runs
     warning = "updates waited for failed workers: 41 % of the time; launcher.on_worker_loss=continue goes on"
@@ -54,6 +56,7 @@ def test_a_run_that_waits_long_names_the_setting(runs, tmp_path):
     assert not any("waited" in each for run in (going_on, briefly) for each in run.info["warnings"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("optimizer", "rows", "share"),
     [
@@ -70,12 +73,14 @@ def test_a_staleness_bound_that_holds_workers_back_names_the_setting(tmp_path, m
     assert shares == ([share] if share else [])
 
 
+@pytest.mark.slow
 def test_the_timeline_has_the_lost_work_and_the_absence(runs):
     for run in runs:
         absences = timeline.list_absences(run.events, run.commits, timeline.lines(run.commits, 4), 4)
         np.testing.assert_allclose(absences.to_numpy(), [[1, 0.6, 0.7, 2.7]], atol=0.31 * (run is runs[1]) + 1e-9)
 
 
+@pytest.mark.slow
 @pytest.mark.figures
 def test_the_timeline_draws_a_worker_that_never_came(tmp_path):
     from distopt.analysis.comparison.sources import gather
@@ -89,6 +94,7 @@ def test_the_timeline_draws_a_worker_that_never_came(tmp_path):
     assert (bar.get_x(), bar.get_y(), bar.get_width()) == pytest.approx((0, 1.6, run.summary["time_s"]))
 
 
+@pytest.mark.slow
 def test_a_run_warns_of_workers_whose_commits_are_almost_never_accepted(tmp_path):
     slow = "cluster.stragglers.workers=[3] cluster.stragglers.factor=1.5"
     run = run_task(tmp_path, f"{STEADY} {slow} fragments.count=2 quorum.size=1 quorum.grace=0.01 stop.updates=14")
@@ -97,6 +103,7 @@ def test_a_run_warns_of_workers_whose_commits_are_almost_never_accepted(tmp_path
     assert "raise quorum.size or quorum.grace" in ends.summary(run)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("start_s", "status", "updates"), [(1, "stopped", 3), (0, "failed", 0)])
 def test_a_run_whose_workers_never_return_keeps_its_result(tmp_path, start_s, status, updates):
     trace = write_trace(tmp_path, " ".join(f"{worker},{start_s}," for worker in range(4)))
@@ -106,6 +113,7 @@ def test_a_run_whose_workers_never_return_keeps_its_result(tmp_path, start_s, st
     assert (run.folder / "model.npz").is_file()
 
 
+@pytest.mark.slow
 def test_a_sweep_names_the_run_that_ended_for_lack_of_a_worker(tmp_path, capsys):
     policies = "launcher.on_worker_loss=continue,null"
     overrides = list_overrides(f"{STEADY} {write_trace(tmp_path, '2,1,')} {policies} output={tmp_path}")
@@ -114,6 +122,7 @@ def test_a_sweep_names_the_run_that_ended_for_lack_of_a_worker(tmp_path, capsys)
     assert re.findall(r"on_worker_loss=(\w+), and perhaps others: the run ended early: worker 2", printed) == ["null"]
 
 
+@pytest.mark.slow
 def test_a_return_after_the_time_limit_gives_no_update(tmp_path):
     trace = write_trace(tmp_path, " ".join(f"{worker},0,5" for worker in range(4)))
     run = run_task(tmp_path, f"{STEADY} {CONTINUE} {trace} stop.seconds=1")
@@ -121,6 +130,7 @@ def test_a_return_after_the_time_limit_gives_no_update(tmp_path):
     assert "from 0 s to 5 s, beyond stop.seconds=1" in run.info["reason"]
 
 
+@pytest.mark.slow
 def test_a_cluster_with_absences_is_not_retimed(tmp_path):
     assert Timing.of(build_task(STEADY)).accuracy == "exact"
     assert Timing.of(build_task(f"{STEADY} {write_trace(tmp_path, '1,1,2')}")).accuracy == "unknown"

@@ -25,9 +25,8 @@ from tests.absences.tools import (
     write_trace,
 )
 from tests.clients.tools import built, trained
-from tests.marks import mark_repetitions, repetition
 
-pytestmark = pytest.mark.vectorized
+pytestmark = [pytest.mark.slow, pytest.mark.vectorized]
 
 
 @pytest.fixture(autouse=True)
@@ -39,15 +38,15 @@ def compute_cosine(position, length):
     return RATE * (1 + np.cos(np.pi * np.asarray(position) / length)) / 2
 
 
-@pytest.mark.parametrize("engine", mark_repetitions(ENGINES, ["single"]))
+@pytest.mark.parametrize("engine", ENGINES)
 def test_a_member_of_an_ensemble_continues_from_its_last_commit(tmp_path, engine):
     overrides = f"optimizer=ensemble steps=12 budget=per_worker stop.updates=null {ENGINES[engine]}"
     disturbed = trained(build_task(f"{overrides} {write_trace(tmp_path, '0,0.08,0.1')}"))
     np.testing.assert_allclose(*disturbed.center.values(), *trained(build_task(overrides)).center.values(), atol=1e-6)
 
 
-@pytest.mark.parametrize("engine", mark_repetitions(ENGINES, ["single", "chained"]))
-@pytest.mark.parametrize("clock", mark_repetitions(["null", "share"], ["null"]))
+@pytest.mark.parametrize("engine", ENGINES)
+@pytest.mark.parametrize("clock", ["null", "share"])
 def test_behind_a_barrier_a_schedule_follows_the_steps_of_all_workers(tmp_path, engine, clock):
     trace = write_trace(tmp_path, "1,0.05,0.2 3,0,0.3")
     overrides = f"optimizer=averaging steps=42 {COSINE} schedule.clock={clock} {trace} {CONTINUE} {ENGINES[engine]}"
@@ -91,7 +90,7 @@ def test_unequal_budgets_keep_their_learning_rates_through_an_outage_that_is_wai
     assert disturbed[["rate", "loss"]].equals(plain[["rate", "loss"]])
 
 
-@pytest.mark.parametrize("engine", mark_repetitions(ENGINES, ["single", "batched"]))
+@pytest.mark.parametrize("engine", ENGINES)
 def test_a_late_joiner_takes_the_planned_window_of_the_round_in_its_time(tmp_path, engine):
     overrides = f"optimizer=post_local optimizer.warmup=4 {write_trace(tmp_path, '3,0,6 1,1,3', ROUNDS)}"
     commits = trained(build_task(f"{overrides} {ENGINES[engine]} cluster.step.law=deterministic")).commits
@@ -120,7 +119,7 @@ def test_windows_that_are_planned_by_the_rate_follow_the_rate_that_they_get(tmp_
     assert set(commits["steps"]) == {1, WINDOW}
 
 
-@pytest.mark.parametrize("engine", mark_repetitions(ENGINES, ["single", "batched"]))
+@pytest.mark.parametrize("engine", ENGINES)
 def test_without_a_barrier_the_clock_of_samples_is_that_of_the_pulled_center(tmp_path, engine):
     overrides = f"optimizer=downpour stop.updates=40 {COSINE} schedule.clock=samples schedule.length=120"
     commits = trained(build_task(f"{overrides} {write_trace(tmp_path, '1,0.05,0.2')} {ENGINES[engine]}")).commits
@@ -179,8 +178,8 @@ def loss(model, batch):
         ("flax", "launcher.width=1", "1,1.41,1.42"),
         ("flax", "launcher.width=4", "1,1.41,1.42"),
         ("torch", f"launcher.width=1 {CONTINUE}", "1,0,1.41"),
-        repetition("torch", f"launcher.width=4 {CONTINUE}", "1,0,1.41"),
-        repetition("torch", "adapter.execution=eager", "1,1.41,1.42"),
+        ("torch", f"launcher.width=4 {CONTINUE}", "1,0,1.41"),
+        ("torch", "adapter.execution=eager", "1,1.41,1.42"),
     ],
 )
 def test_learnt_state_survives_an_outage_and_reaches_a_late_joiner(tmp_path, package, overrides, rows):
@@ -194,7 +193,7 @@ def test_learnt_state_survives_an_outage_and_reaches_a_late_joiner(tmp_path, pac
     assert run.commits["loss"].iloc[-6:].max() < 0.01
 
 
-@pytest.mark.parametrize("statistics", mark_repetitions(["average", "local"], ["local"]))
+@pytest.mark.parametrize("statistics", ["average", "local"])
 def test_batch_statistics_survive_alike_in_both_engines(tmp_path, statistics):
     def train_statistics(overrides):
         overrides += f" launcher=sim optimizer=averaging local=sgd model.norm=batch model.statistics={statistics}"
@@ -229,9 +228,7 @@ def test_a_run_with_missed_rounds_continues_and_replays(tmp_path, capsys, overri
     assert "width=4" in overrides or capsys.readouterr().out.startswith("identical")
 
 
-@pytest.mark.parametrize(
-    "failures", ["rounds", repetition("cluster.failures.mean_time_s=0.1 cluster.failures.downtime_s=0.1")]
-)
+@pytest.mark.parametrize("failures", ["rounds", "cluster.failures.mean_time_s=0.1 cluster.failures.downtime_s=0.1"])
 def test_a_replay_takes_the_failures_from_its_run(tmp_path, failures):
     overrides = list_overrides(f"optimizer=scaffold {COSINE} steps=42 output={tmp_path}")
     failures = write_trace(tmp_path, HALF_ABSENT, ROUNDS) if failures == "rounds" else failures

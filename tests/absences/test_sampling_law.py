@@ -12,9 +12,8 @@ from distopt.training.pipeline.stages import build_exchange
 from distopt.training.spec.participation import Outages, RestartCause
 from distopt.training.spec.resolve import resolve
 from tests.absences.tools import COSINE, ENGINES, assert_trace_equals_sampling, build_task
-from tests.marks import mark_repetitions, repetition
 
-pytestmark = pytest.mark.vectorized
+pytestmark = [pytest.mark.slow, pytest.mark.vectorized]
 
 IN_ROUNDS = ["averaging", "diloco", "easgd", "fedadagrad", "fedadam", "fedavg", "fednova", "fedopt", "fedprox"]
 IN_ROUNDS += ["fedyogi", "post_local", "scaffold", "slowmo", "synchronous"]
@@ -61,13 +60,13 @@ def test_the_law_covers_every_optimizer_that_samples_clients_in_rounds():
     assert names == set(IN_ROUNDS)
 
 
-@pytest.mark.parametrize("name", mark_repetitions(IN_ROUNDS, ["scaffold", "easgd", "post_local"]))
+@pytest.mark.parametrize("name", IN_ROUNDS)
 def test_with_every_optimizer(tmp_path, name):
     warmup = "optimizer.warmup=5" if name == "post_local" else ""
     assert_trace_equals_sampling(tmp_path, f"optimizer={name} local=momentum {warmup}", ["single", "batched"])
 
 
-@pytest.mark.parametrize("name", mark_repetitions(descriptions("compression"), ["both", "ef21_sgdm", "topk"]))
+@pytest.mark.parametrize("name", descriptions("compression"))
 def test_with_every_compression(tmp_path, name):
     overrides = f"optimizer=diloco compression={name} {COMPRESSING.get(name, '')}"
     if name == "both":
@@ -89,8 +88,7 @@ def list_budgets():
                 overrides = f"{method} {limit} {length} budget={sharing}"
                 if sharing == "shared" and budget != "updates" and clock != "server":
                     overrides += f" {budget}=12 {SINGLE_STEPS}" + " clients.epochs=1" * (clock == "local_epochs")
-                make_row = pytest.param if budget == "epochs" and clock != "share" else repetition
-                yield make_row(overrides, id=f"{budget}-{clock}-{sharing}")
+                yield pytest.param(overrides, id=f"{budget}-{clock}-{sharing}")
 
 
 @pytest.mark.parametrize("overrides", list(list_budgets()))
@@ -102,9 +100,9 @@ def test_with_every_kind_of_budget(tmp_path, overrides):
     "overrides",
     [
         f"optimizer=diloco local=adam compression=topk compression.share=0.5 {COSINE} {OWN_STEPS}",
-        repetition("optimizer=diloco steps=23 stop.updates=null budget=shared"),
-        repetition("optimizer=scaffold schedule=wsd schedule.length=42 clients.weighting=samples"),
-        repetition(f"optimizer=synchronous {COSINE} {OWN_STEPS}"),
+        "optimizer=diloco steps=23 stop.updates=null budget=shared",
+        "optimizer=scaffold schedule=wsd schedule.length=42 clients.weighting=samples",
+        f"optimizer=synchronous {COSINE} {OWN_STEPS}",
     ],
 )
 def test_in_every_engine(tmp_path, overrides):

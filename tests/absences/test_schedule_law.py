@@ -9,7 +9,6 @@ from distopt.training.schedule.clock import Pacing, ScheduleClock
 from distopt.training.schedule.progress import NO_PROGRESS
 from tests.absences.tools import CONTINUE, COSINE, ENGINES, RATE, ROUNDS, build_task, list_overrides, write_trace
 from tests.clients.tools import built, trained
-from tests.marks import mark_repetitions
 
 pytestmark = pytest.mark.vectorized
 
@@ -51,6 +50,7 @@ def assert_rates_follow_steps(commits, covered=1.0):
     np.testing.assert_allclose(commits["rate"], RATE * (1 + np.cos(np.pi * covered * share)) / 2, atol=1e-6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fold", FOLDS)
 @pytest.mark.parametrize("end", ENDS)
 def test_with_every_fold_and_end(tmp_path, fold, end):
@@ -59,30 +59,35 @@ def test_with_every_fold_and_end(tmp_path, fold, end):
         assert_rates_follow_steps(trained(build_task(overrides)).commits)
 
 
-@pytest.mark.parametrize("engine", mark_repetitions(ENGINES, ["single"]))
+@pytest.mark.slow
+@pytest.mark.parametrize("engine", ENGINES)
 @pytest.mark.parametrize("clock", CLOCKS)
 def test_on_every_clock(tmp_path, clock, engine):
     overrides = f"{CLOCKS[clock]} steps=60 {COSINE} {ENDS['updates']} {draw_outages(tmp_path, 4)} {ENGINES[engine]}"
     assert_rates_follow_steps(trained(build_task(overrides)).commits)
 
 
+@pytest.mark.slow
 def test_a_stop_halfway_through_the_budget_covers_half_the_schedule_with_and_without_outages(tmp_path):
     for outages in ("", draw_outages(tmp_path, 0)):
         commits = trained(build_task(f"optimizer=averaging steps=120 stop.updates=20 {COSINE} {outages}")).commits
         assert_rates_follow_steps(commits, covered=0.5)
 
 
+@pytest.mark.slow
 def test_gossip_that_waits_for_an_outage_completes_its_schedule_in_time(tmp_path):
     overrides = f"optimizer=dpsgd steps=60 {COSINE} {ENDS['seconds']} {write_trace(tmp_path, '1,0.1,0.3')}"
     assert_rates_follow_steps(trained(build_task(overrides)).commits)
 
 
+@pytest.mark.slow
 def test_a_fold_that_ends_with_the_smallest_shard_completes_its_schedule():
     overrides = f"optimizer=averaging optimizer.window=2 fold=median local=sgd local.learning_rate={RATE} {COSINE}"
     overrides += " budget=per_worker"
     assert_rates_follow_steps(trained(built(f"{overrides} epochs=20 stop.updates=null launcher.width=1")).commits)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("end", ENDS)
 def test_the_law_fails_if_the_schedule_keeps_its_length_without_outages(tmp_path, monkeypatch, end):
     overrides = f"optimizer=averaging steps=60 {COSINE} {ENDS[end]} {draw_outages(tmp_path, 0)}"
@@ -97,6 +102,7 @@ def test_a_window_is_paced_for_as_many_workers_as_the_last_round_had():
     assert clock.read(NO_PROGRESS.add_update({0: 3, 2: 3})) == (1.5, 0.5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["averaging", "synchronous"])
 def test_a_run_replays_and_trains_for_longer(tmp_path, capsys, name):
     overrides = f"optimizer={name} steps=60 {COSINE} {ENDS['seconds']} {draw_outages(tmp_path, 1)} output={tmp_path}"
@@ -106,6 +112,7 @@ def test_a_run_replays_and_trains_for_longer(tmp_path, capsys, name):
     assert_rates_follow_steps(distopt.run([f"resume={first.folder}", "stop.seconds=null"]).commits)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "finding"),
     [

@@ -5,7 +5,6 @@ import pytest
 import distopt
 from distopt.schema.choices import descriptions
 from tests.absences.tools import ROUNDS, list_overrides, write_trace
-from tests.marks import mark_repetitions
 
 TASK = "optimizer=synchronous workers=7 attack=sign_flip attack.attackers=[0] stop.updates=6"
 ROBUST = [name for name in descriptions("fold") if name not in ("mean", "radial_directional")]
@@ -20,7 +19,8 @@ def list_skipped_updates(tmp_path, overrides, absent, rounds="2,4"):
     return unmoved
 
 
-@pytest.mark.parametrize("name", mark_repetitions(ROBUST, ["median", "krum"]))
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ROBUST)
 def test_every_fold_skips_a_round_without_an_honest_majority(tmp_path, name):
     assert list_skipped_updates(tmp_path, f"fold={name}", range(2, 7)) == [3, 4]
 
@@ -29,6 +29,7 @@ def test_a_round_that_is_too_small_is_skipped_without_attackers_and_as_the_last_
     assert list_skipped_updates(tmp_path, "fold=median", range(5), "5,6") == [6]
 
 
+@pytest.mark.slow
 def test_a_round_that_is_large_enough_is_skipped_only_if_attackers_may_have_half_of_it(tmp_path):
     assert list_skipped_updates(tmp_path, "fold=median", [4, 5, 6]) == []
     assert list_skipped_updates(tmp_path, "fold=median attack.attackers=[0,1]", [4, 5, 6]) == [3, 4]

@@ -109,6 +109,7 @@ def test_an_asynchronous_round_is_a_commit_for_each_worker(cluster_with):
     assert min(time_s for time_s, who in updates if who == "2") == 4
 
 
+@pytest.mark.slow
 def test_the_useful_share_is_near_the_share_of_time_that_workers_are_up():
     cluster, load = Cluster(Law(0.3), failure_s=18.0, downtime_s=2.0), make_load(workers=16, steps=10**6)
     waiting, going_on = (predict(cluster._replace(continues=each), load, seconds=300) for each in (False, True))
@@ -149,6 +150,7 @@ def list_visits(cluster, load):
     return visits
 
 
+@pytest.mark.slow
 def test_asynchronous_clients_are_sampled_evenly_and_never_train_twice_at_once():
     visits = list_visits(Cluster(Law(1.0, "exponential")), make_load(ASYNCHRONOUS, 4, 1000, clients=6))
     assert [len(visits[client]) for client in range(6)] == pytest.approx([4000 / 6] * 6, rel=0.1)
@@ -167,6 +169,7 @@ def test_clients_train_only_while_present_and_with_their_own_steps_and_speeds(cl
         assert not any(a < start + 8 - 1e-9 and start < b - 1e-9 for a, b in windows for start in starts[client])
 
 
+@pytest.mark.slow
 def test_the_clients_of_a_round_are_the_planned_ones_as_far_as_they_are_present(cluster_with):
     load = make_load(clients=6, steps=300)
     rounds = [{c.client for c in u.commits} for u in schedule(cluster_with("0,2, 1,2,4 2,2,4 3,3,4", ROUNDS), load)]

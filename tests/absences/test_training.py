@@ -36,6 +36,7 @@ def read_start(experiment):
     return np.array(start, float)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fragments", "overrides"), [(1, "launcher.exchange=allreduce"), (2, ""), (2, "launcher.width=4")]
 )
@@ -57,6 +58,7 @@ def test_diloco_averages_those_present_and_the_others_rejoin_from_the_center(tmp
     np.testing.assert_allclose(*trained(experiment).center.values(), center, atol=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine", ["single", "batched", "chained"])
 def test_fedbuff_trains_the_sampled_clients_from_the_centers_that_they_pulled(tmp_path, monkeypatch, engine):
     monkeypatch.setattr(engine_plan, "MANY", 1)
@@ -75,6 +77,7 @@ def test_fedbuff_trains_the_sampled_clients_from_the_centers_that_they_pulled(tm
     np.testing.assert_allclose(*run.center.values(), centers[-1], atol=1e-5)
 
 
+@pytest.mark.slow
 def test_sampled_clients_keep_their_state_through_absences(tmp_path):
     trace = write_trace(tmp_path, " ".join(f"{client},{client % 3},{client % 3 + 4}" for client in range(7)), ROUNDS)
     experiment = clients.built(f"{COMMON} {METHODS['scaffold']} {trace} epochs=6 budget=per_worker stop.updates=null")
@@ -85,6 +88,7 @@ def test_sampled_clients_keep_their_state_through_absences(tmp_path):
     np.testing.assert_allclose(matrix(run.center), expected("scaffold", start, rounds), atol=1e-5)
 
 
+@pytest.mark.slow
 def test_samples_that_are_gathered_ahead_are_those_of_the_client_that_is_drawn_later(tmp_path):
     trace = write_trace(tmp_path, " ".join(f"{client},0.05,0.15" for client in range(11)))
     overrides = f"optimizer=fedbuff local=sgd optimizer.window=2 clients.share=0.34 stop.updates=40 {trace}"
@@ -95,6 +99,7 @@ def test_samples_that_are_gathered_ahead_are_those_of_the_client_that_is_drawn_l
     np.testing.assert_allclose(resident.commits["loss"], gathered.commits["loss"], atol=1e-6)
 
 
+@pytest.mark.slow
 def test_an_asynchronous_rule_counts_the_clients_that_train_at_once_unless_it_keeps_a_row_for_each():
     def build_state(name):
         experiment = build_task(f"optimizer={name} workers=8 clients.share=0.25")
@@ -105,6 +110,7 @@ def test_an_asynchronous_rule_counts_the_clients_that_train_at_once_unless_it_ke
     assert build_task("optimizer=rennala workers=8 clients.share=0.25").method.optimizer.synchrony.period == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [1, "null"], ids=["single", "chained"])
 def test_events_end_where_a_run_diverges_and_count_the_commits_before_them(tmp_path, monkeypatch, width):
     monkeypatch.setattr(engine_plan, "MANY", 1)
@@ -118,6 +124,7 @@ def test_events_end_where_a_run_diverges_and_count_the_commits_before_them(tmp_p
         assert sequence == (run.commits["worker"][:commits] == worker).sum()
 
 
+@pytest.mark.slow
 def test_a_longer_run_replays_and_cannot_change_what_happens_to_failed_workers(tmp_path, capsys):
     overrides = f"optimizer=diloco fragments.count=2 {RANDOM} checkpoint.every=4 output={tmp_path}"
     first = distopt.run(list_overrides(overrides))
@@ -129,6 +136,7 @@ def test_a_longer_run_replays_and_cannot_change_what_happens_to_failed_workers(t
     assert capsys.readouterr().out.startswith("identical")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "rows", "message"),
     [
@@ -154,6 +162,7 @@ def test_the_time_to_notice_a_failure_has_no_effect_without_failures(overrides, 
     assert ["detection_s=3 has no effect" in warning for warning in warnings] == [True] * is_idle
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 def test_real_asynchronous_workers_sample_clients(tmp_path, capsys):
     overrides = [
@@ -167,6 +176,7 @@ def test_real_asynchronous_workers_sample_clients(tmp_path, capsys):
     assert main(["replay", str(run.folder)]) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_a_simulation_ends_where_real_workers_do_that_lose_the_same_worker_at_the_same_update(tmp_path):
     folder, task = tmp_path / "results" / "run", ["optimizer=diloco", "optimizer.momentum=0.5", "model=logistic"]

@@ -87,6 +87,7 @@ def train(name, folder, *more):
     return distopt.run(SHORT, f"model={__name__}:{name} output={folder}", *more)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["full", "logarithm", "numpy", "huge"])
 @pytest.mark.parametrize("name", ["Linen", "Nnx", "Equinox"])
 def test_an_infinity_is_found_however_it_is_made(name, how):
@@ -99,6 +100,7 @@ def test_a_model_without_infinities_is_not_initialized_to_find_that_out(monkeypa
     assert [build(name, how="finite").infinite for name in ("Linen", "Nnx", "Equinox")] == [(), (), ()]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "more"),
     [
@@ -122,12 +124,14 @@ def test_a_mask_trains_as_with_a_large_number_and_is_saved(tmp_path, name, more)
         assert all(np.array_equal(np.isneginf(mask), FORBIDDEN) for mask in masks)
 
 
+@pytest.mark.slow
 def test_a_number_that_stands_for_infinity_does_not_overflow_a_norm(tmp_path):
     run = train("Equinox", tmp_path, "model.how=huge")
     assert run.status == "done"
     np.testing.assert_array_equal(run.params["mask"], make_mask("huge"))
 
 
+@pytest.mark.slow
 def test_the_finite_entries_of_a_parameter_train_and_a_run_starts_from_them(tmp_path):
     run = train("Equinox", tmp_path, "model.is_trained=true name=first")
     assert np.abs(run.params["mask"][1:, 0]).min() > 0
@@ -142,6 +146,7 @@ def test_the_finite_entries_of_a_parameter_train_and_a_run_starts_from_them(tmp_
     assert losses[1].iloc[0] == pytest.approx(losses[0].iloc[-1], rel=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "value"), [("mask", np.nan), ("head/weight", np.inf)])
 def test_other_values_that_are_not_finite_are_still_refused(name, value):
     task = build("Equinox")
@@ -163,6 +168,7 @@ class Encoded(nnx.Module):
         return self.head(self.last)
 
 
+@pytest.mark.slow
 def test_plain_arrays_stay_plain_and_give_the_outputs_of_flax():
     task, key = build("Encoded"), jax.random.key(1)
     x = np.random.default_rng(0).normal(size=(3, 8, 8)).astype(np.float32)
@@ -173,6 +179,7 @@ def test_plain_arrays_stay_plain_and_give_the_outputs_of_flax():
     assert jax.tree.structure(after) == jax.tree.structure(state)
 
 
+@pytest.mark.slow
 def test_flax_is_left_as_it_was_also_after_an_error():
     with pytest.raises(ConfigError, match="no attribute 'Absent'"):
         build("Nnx", holder="Absent")

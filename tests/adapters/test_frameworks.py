@@ -30,7 +30,6 @@ from scripts.tools.processes import JOINED
 from tests.adapters import documented
 from tests.adapters.documented import FRAMEWORKS
 from tests.launchers.records import center
-from tests.marks import mark_repetitions, repetition
 
 RNG = np.random.default_rng(0)
 X = RNG.normal(3, 2, size=(64, 6)).astype(np.float32)
@@ -54,8 +53,9 @@ def build(name: str, classes: int = 3, kind: Any = "classes") -> tuple[Task, Any
     return task, *task.init(jax.random.key(0))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FRAMEWORKS)
-@pytest.mark.parametrize("kind", ["classes", repetition("numbers")])
+@pytest.mark.parametrize("kind", ["classes", "numbers"])
 def test_a_model_learns(folder: Path, name: str, kind: str) -> None:
     classes, y = (3, Y) if kind == "classes" else (1, NUMBERS / NUMBERS.std())
     task, params, state = build(name, classes, kind)
@@ -76,6 +76,7 @@ def test_a_model_learns(folder: Path, name: str, kind: str) -> None:
         assert float(sums["loss"][0] / sums["loss"][1]) < (1.0 if kind == "classes" else 0.4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FRAMEWORKS)
 def test_units_are_dropped_anew_at_every_step_and_never_in_evaluation(folder: Path, name: str) -> None:
     task, params, state = build(name)
@@ -91,6 +92,7 @@ def test_units_are_dropped_anew_at_every_step_and_never_in_evaluation(folder: Pa
         assert same is state
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FRAMEWORKS)
 def test_parameters_have_names_and_follow_the_seed(folder: Path, name: str) -> None:
     task, params, _ = build(name)
@@ -108,6 +110,7 @@ def test_statistics_of_a_batch_follow_from_running_averages_of_any_size(value: f
     np.testing.assert_allclose(found, value, rtol=1e-4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", NORMS)
 def test_statistics_are_those_of_numpy(folder: Path, name: str) -> None:
     """Running averages move in training; for the center they are those of the batch, and nothing is dropped."""
@@ -126,6 +129,7 @@ def test_statistics_are_those_of_numpy(folder: Path, name: str) -> None:
     np.testing.assert_allclose(variance, inputs.var(axis=0), rtol=2e-3)
 
 
+@pytest.mark.slow
 def test_equinox_workers_with_other_numbers_of_steps_have_a_mean_of_their_statistics(folder: Path) -> None:
     task, params, state = build("own_equinox")
     assert task.refresh is not None
@@ -138,7 +142,8 @@ def test_equinox_workers_with_other_numbers_of_steps_have_a_mean_of_their_statis
     np.testing.assert_allclose(found, expected, atol=1e-3)
 
 
-@pytest.mark.parametrize("name", mark_repetitions(FRAMEWORKS, ["own_nnx"]))
+@pytest.mark.slow
+@pytest.mark.parametrize("name", FRAMEWORKS)
 def test_a_run_in_virtual_time_is_repeated(folder: Path, name: str) -> None:
     run = documented.run(folder, name, "launcher=sim", "optimizer=adag", "epochs=3")
     losses = run.evals.loc[run.evals["split"] == "validation", "loss"].to_list()
@@ -151,6 +156,7 @@ def test_a_run_in_virtual_time_is_repeated(folder: Path, name: str) -> None:
     np.testing.assert_array_equal(again.evals["loss"].iloc[-2:], run.evals["loss"].iloc[-2:])
 
 
+@pytest.mark.slow
 def test_a_run_that_was_cut_off_goes_on_with_the_same_bits(folder: Path) -> None:
     """Also the state of the local method and of the model, which an Equinox module keeps by names of its own."""
     overrides = ["launcher=sim", "optimizer=adag", "epochs=3", "checkpoint.every=5", "evaluate.every=10"]
@@ -164,6 +170,7 @@ def test_a_run_that_was_cut_off_goes_on_with_the_same_bits(folder: Path) -> None
     assert center(again) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_real_processes_train_a_model_and_are_repeated(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in JOINED:  # the cluster of other tests does not know the folder
@@ -175,6 +182,7 @@ def test_real_processes_train_a_model_and_are_repeated(folder: Path, monkeypatch
     assert center(again) == center(run)
 
 
+@pytest.mark.slow
 def test_a_loss_and_metrics_of_ones_own(folder: Path) -> None:
     task = models.build({"name": "own_loss:net"}, (6,), 1, "numbers")
     params, state = task.init(jax.random.key(0))
@@ -212,6 +220,7 @@ def sparse_plain(*, shape: tuple[int, ...], classes: int, kind: Kind, sparse: bo
     return plain_task(lambda key: jnp.ones((*shape, classes)), jax.vmap(chosen, (None, 0)), shape, kind)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["sparse_equinox", "sparse_plain"])
 def test_models_of_sparse_features_alone_learn_labels(name: str) -> None:
     task = models.build({"name": f"{__name__}:{name}"}, (6,), 2, "labels", sparse=True)
@@ -230,6 +239,7 @@ def spectral_nnx(rngs):
     return nnx.SpectralNorm(nnx.Linear(6, 3, rngs=rngs), rngs=rngs)
 
 
+@pytest.mark.slow
 def test_the_vector_of_a_spectral_norm_is_learnt_state() -> None:
     batch = jax.ShapeDtypeStruct((2, 6), jnp.float32), jax.ShapeDtypeStruct((2,), jnp.int32)
     for task in (linen_task(Spectral(), (6,)), nnx_task(spectral_nnx, (6,))):

@@ -14,6 +14,8 @@ from tests.launchers import checkpointed
 from tests.launchers.ray.interrupts import interrupt_at
 from tests.launchers.ray.thread_nodes import spread_actors
 
+pytestmark = pytest.mark.slow
+
 STEP = np.arange(10, dtype=np.float32) / 50
 
 

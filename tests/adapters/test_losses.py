@@ -96,6 +96,7 @@ def settings(model, loss=None, *more):
     return [*named, "launcher=sim", "optimizer=sequential", "batch_size=8", "evaluate.points=4", *more]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loss", [masked, summed, weighted])
 def test_micro_batches_give_the_gradient_of_the_users_loss(loss):
     experiment = build(validate(compose(settings("Linen", loss.__name__))))
@@ -116,6 +117,7 @@ def test_micro_batches_give_the_gradient_of_the_users_loss(loss):
     assert not task.warnings
 
 
+@pytest.mark.slow
 def test_a_metric_is_a_target_and_counts_each_label_once(tmp_path, monkeypatch):
     monkeypatch.setattr("distopt.adapters.jax_modules.AT_ONCE", 2)
     more = "stop.metric=mae", "stop.target=0.5", "local.learning_rate=0.05", "batch_size=1", "steps=800"
@@ -125,6 +127,7 @@ def test_a_metric_is_a_target_and_counts_each_label_once(tmp_path, monkeypatch):
     assert run.evals["mae"].iloc[-1] == pytest.approx(error.mean(), 1e-4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("more", [("Noisy", None), ("Single", None)], ids=str)
 def test_a_module_returns_its_loss(tmp_path, more):
     run = distopt.run(settings(*more, "steps=60", "local.learning_rate=0.05", f"output={tmp_path}"))
@@ -132,12 +135,14 @@ def test_a_module_returns_its_loss(tmp_path, more):
     assert (run.info["adapter"]["unused fields"], run.info["adapter"]["reduction"]) == ("mask", "mean over samples")
 
 
+@pytest.mark.slow
 def test_a_tuning_takes_the_loss_and_its_metric():
     (workload,) = build_workloads(Overrides.parse(settings("Linen", "masked", "metric=mae", "target=0.5")))
     assert (workload.goal.metric.name, workload.goal.target) == ("mae", 0.5)
     assert workload.contenders[0].config().model.loss == f"{__name__}:masked"
 
 
+@pytest.mark.slow
 def test_integers_are_not_rounded_by_mixed_precision():
     experiment = build(
         validate(compose(settings("Embedding", None, f"dataset={__name__}:words", "model.precision=bf16")))

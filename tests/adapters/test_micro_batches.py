@@ -16,6 +16,8 @@ from distopt.training.building import build
 from distopt.training.checks import micro_batches
 from tests.models.faults import list_faults
 
+pytestmark = pytest.mark.slow
+
 SIZE = 6000
 X = np.random.default_rng(0).standard_normal((SIZE, 3), np.float32)
 Y = np.arange(SIZE) % 12

@@ -16,6 +16,8 @@ from distopt.adapters.nnx import nnx_task
 from distopt.adapters.plain import plain_task
 from distopt.tasks import Task, tokens
 
+pytestmark = pytest.mark.slow
+
 BLOCKS = np.random.default_rng(0).integers(256, size=(8, 17), dtype=np.uint8)
 
 

@@ -41,6 +41,7 @@ def compute_loss(how, kind):
     return task.loss(*task.init(jax.random.key(0)), batch, None)[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "kind"), [("mapping", "classes"), ("tuple", "classes"), ("tuple", "tokens"), ("no loss", "tokens")]
 )
@@ -56,6 +57,7 @@ def test_other_outputs_of_a_language_model_are_refused_with_their_cause(how, cau
         compute_loss(how, "tokens")
 
 
+@pytest.mark.slow
 def test_a_classifier_whose_loss_needs_labels_still_gets_them():
     example = Example.of(Structure.usual((8,), 5, "classes"))
     task = models.build({"name": f"{__name__}:Hinge"}, (8,), 5, example=example)

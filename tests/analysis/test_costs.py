@@ -35,7 +35,6 @@ from distopt.training import building
 from distopt.training.evaluation import evaluation_budget
 from distopt.training.plan.evaluations import index_metrics
 from scripts.tools import folders
-from tests.marks import repetition
 from tests.report.comparison.curves import read_caveats, read_statements, read_table, write_run
 from tests.search.tuning.made_up import TIME, search
 
@@ -43,15 +42,16 @@ DIGITS = "launcher=sim model=logistic workers=4 optimizer.window=2 local.learnin
 BOWL = "launcher=sim model=quadratic dataset=none local=sgd workers=2 epochs=null steps=64 target=0.05"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("method", "counts_replies"),
     [
         ("optimizer=agn compression=topk cluster=heterogeneous evaluate.average=ema evaluate.clients=true", True),
         ("optimizer=dpsgd model.l2=0.001", False),  # each message is also in the commit of its sender
         ("optimizer=ensemble evaluate.average=ema", True),
-        repetition("optimizer=fedavg clients.share=0.5 local.learning_rate=0.3", True),
-        repetition("optimizer=backup cluster=stragglers", True),
-        repetition("optimizer=hierarchical cluster=regions", True),
+        ("optimizer=fedavg clients.share=0.5 local.learning_rate=0.3", True),
+        ("optimizer=backup cluster=stragglers", True),
+        ("optimizer=hierarchical cluster=regions", True),
     ],
 )
 def test_each_cost_is_a_sum_over_commits_and_each_column_a_metric(tmp_path, method, counts_replies):
@@ -91,6 +91,7 @@ def senders(tmp_path):
     return tmp_path
 
 
+@pytest.mark.slow
 def test_bytes_rank_otherwise_than_time_and_the_screen_says_so(senders, capsys):
     assert read_statements(senders)[0].startswith("Uncompressed leads.")
     assert read_caveats(senders)["bytes"] == "By bytes, top-k 10 % leads; rank by them with cost=bytes"
@@ -104,6 +105,7 @@ def test_bytes_rank_otherwise_than_time_and_the_screen_says_so(senders, capsys):
     assert "16.0 kB *" in read_table(senders, capsys, "--table", "best", "--columns", "bytes_to_hold")
 
 
+@pytest.mark.slow
 def test_the_latest_cost_ranks_a_sweep_unless_another_is_asked_for(senders):
     runs = results.load_all([senders])[0]
     for cost, leader in [("time", "Uncompressed"), ("bytes", "Top-k")]:
@@ -114,6 +116,7 @@ def test_the_latest_cost_ranks_a_sweep_unless_another_is_asked_for(senders):
     assert read_statements(senders, cost="time")[0].startswith("Uncompressed")
 
 
+@pytest.mark.slow
 def test_a_gap_in_bytes_must_exceed_the_spacing_of_the_evaluations(tmp_path):
     for seed in range(6):
         write_sender(tmp_path, "agn", 1000, 8, seed=seed)
@@ -135,6 +138,7 @@ def test_the_report_has_every_cost(senders):
     assert sorted(costs.bold) == [(0, 1), (0, 2), (0, 3), (0, 6), (1, 4), (1, 5)]
 
 
+@pytest.mark.slow
 @pytest.mark.figures
 def test_figures_take_the_axis_of_the_cost(senders):
     overview = distopt.plot(senders, cost="bytes", names=["overview", "convergence_bytes"])["overview"]
@@ -152,6 +156,7 @@ def test_the_screen_is_silent_on_bytes_if_only_the_optimizer_varies(tmp_path):
     assert "bytes" not in read_caveats(tmp_path)
 
 
+@pytest.mark.slow
 def test_one_worker_is_shown_but_not_ranked_by_bytes(tmp_path, capsys):
     write_sender(tmp_path, "agn", 1000, 4)
     write_sender(tmp_path, "adag", 100, 8)
@@ -184,6 +189,7 @@ def test_of_evaluations_at_one_time_the_first_at_the_target_counts(tmp_path):
     assert Goal(LOSS, "validation", 2.0, axis="updates").score(run).value == 2
 
 
+@pytest.mark.slow
 def test_updates_of_synchronous_and_asynchronous_methods_get_a_caveat(tmp_path):
     write_run(tmp_path, "agn", arrival_s=19)
     rounds = write_run(tmp_path, "averaging")
@@ -207,6 +213,7 @@ def test_costs_share_a_unit(costs, axis, cells):
     assert format_costs([Interval(cost, np.nan, np.nan) for cost in costs], axis) == cells
 
 
+@pytest.mark.slow
 def test_a_cost_that_runs_lack_is_refused_before_training(senders, tmp_path):
     with pytest.raises(ResultsError, match="cost=tokens: needs runs that train on text"):
         distopt.compare(senders, cost="tokens")
@@ -227,6 +234,7 @@ def test_each_cost_is_another_search_and_time_keeps_its_stored_ones():
     assert read_settings(Overrides({"cost": "bytes"}))[0].target == "95%"
 
 
+@pytest.mark.slow
 @pytest.mark.figures
 def test_a_tuning_by_bytes_keeps_its_budget_and_shows_what_it_found(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -253,6 +261,7 @@ def write_gossip(folder, topology, mean, own, **options):
     evals.assign(mean_replica_accuracy=evals["accuracy"] * own / mean).to_parquet(run / "evals.parquet")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", [None, 0.8, 0.88])
 @pytest.mark.parametrize(("own", "has_caveat"), [(0.7, True), (0.89, False)])
 def test_a_gossip_sweep_says_if_the_workers_own_models_rank_otherwise(tmp_path, capsys, own, has_caveat, target):
@@ -291,6 +300,7 @@ def test_trials_keep_the_replicas_that_they_are_scored_by():
     assert TIME.stop_early(1.0)["evaluate.replicas"] == TIME.whole_budget["evaluate.replicas"] == "false"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("slow", "fast", "leader"),
     [
@@ -310,6 +320,7 @@ def test_whatever_a_sweep_varies_competes(tmp_path, slow, fast, leader):
     assert "=" not in (tmp_path / "answer.md").read_text()
 
 
+@pytest.mark.slow
 def test_groups_compete_only_with_the_same_data_and_target(tmp_path):
     write_run(tmp_path, "agn", final=0.8, batch_size=16)
     write_run(tmp_path, "agn", final=0.9, batch_size=64)
@@ -322,6 +333,7 @@ def test_groups_compete_only_with_the_same_data_and_target(tmp_path):
     assert "batch size 8" not in "".join(read_statements(tmp_path, target=0.7))
 
 
+@pytest.mark.slow
 def test_no_packaged_experiment_or_declared_setting_is_shown_as_key_and_value():
     for experiment in descriptions("experiment"):
         settings = dict(flatten(validate(compose([f"experiment={experiment}"]))))
@@ -331,6 +343,7 @@ def test_no_packaged_experiment_or_declared_setting_is_shown_as_key_and_value():
         assert not re.search(r"\w=|[._]", Names().name_heading(Label("", {key: "2"}))), key
 
 
+@pytest.mark.slow
 def test_an_open_verdict_names_the_seeds_that_decide_it():
     differences = np.array([0.3, 0.25, 0.4, -0.1, 0.35, 0.2])
     gap = judge_differences(differences, 0.0, 0.2)

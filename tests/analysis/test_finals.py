@@ -41,6 +41,7 @@ def draw_finals(random):
     return {"a": random.normal(0.8, noise, seeds), "b": random.normal(0.8 - gap, noise, seeds)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("metric", [ACCURACY, LOSS])
 def test_a_worse_run_never_improves_the_verdict_of_its_method(metric):
     random, seen = np.random.default_rng(0), set()
@@ -57,6 +58,7 @@ def test_a_worse_run_never_improves_the_verdict_of_its_method(metric):
     assert seen == set(ORDER)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("metric", [ACCURACY, LOSS])
 def test_a_seed_effect_that_all_methods_share_changes_no_verdict_and_no_gap(metric):
     random = np.random.default_rng(1)
@@ -86,6 +88,7 @@ def test_the_allowance_is_the_spread_of_the_leaders_best_trials(trials, verdict)
     assert read_verdict(tune(finals, trials={"a": trials, "b": [0.9, 0.5, 0.1]})) == verdict
 
 
+@pytest.mark.slow
 def test_trials_for_another_goal_give_no_allowance(tmp_path):
     times = tuple(Trial(Overrides({"x": time_s}), (score(time_s),)) for time_s in (10, 20, 30))
     searches = [search("a", *[0.9] * 6, trials=times), search("b", *[0.8] * 6)]

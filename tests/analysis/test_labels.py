@@ -45,6 +45,7 @@ def test_damaged_fields_are_refused(field):
         Label.from_json(Label("agn").to_json() | field)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", VALUES)
 def test_typed_names_and_titles_follow_from_the_fields(value, tmp_path, capsys):
     for i, (optimizer, note) in enumerate([("agn", value), ("agn", "plain"), ("adag", "plain")]):
@@ -65,6 +66,7 @@ def test_a_typed_file_may_have_its_folder():
     assert resolved("./mine.py:signum local=./inner.py:lion", ["signum", label]) is label
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_record", [True, False])
 def test_a_study_stores_the_fields_in_record_journal_and_table(tmp_path, monkeypatch, has_record):
     value = "a local=b, (c)"

@@ -24,6 +24,8 @@ from scripts.tools import folders
 from tests.report.comparison.curves import TIMES, write_run
 from tests.search.tuning.made_up import FINAL, TIME, search
 
+pytestmark = pytest.mark.slow
+
 TITLES = {"adag": "ADAG", "agn": "AGN", "diloco": "DiLoCo"}
 NAME = "|".join(TITLES.values())
 INF = math.inf

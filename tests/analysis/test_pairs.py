@@ -35,6 +35,7 @@ def test_two_rows_share_a_letter_unless_wilcoxons_test_separates_them_after_holm
         assert set(letters[one]).isdisjoint(letters[other]) == is_rejected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [3, 6, 12])
 def test_equal_methods_seldom_get_different_letters(seeds):
     times = np.exp(np.random.default_rng(seeds).normal(0, 0.2, (100, 4, seeds)))

@@ -6,9 +6,8 @@ import pytest
 from distopt.training.worker.worker_programs import draw_initial_values
 from tests.absences.tools import COSINE, RATE, WINDOW, assert_trace_equals_sampling, build_task
 from tests.clients.tools import trained
-from tests.marks import repetition
 
-pytestmark = pytest.mark.vectorized
+pytestmark = [pytest.mark.slow, pytest.mark.vectorized]
 
 RULES = """
 import jax, jax.numpy as jnp
@@ -97,7 +96,7 @@ def test_state_that_does_not_follow_the_window_adopts_the_present_reply(rules):
     np.testing.assert_allclose(*anchored.center.values(), *plain.center.values(), atol=1e-5)
 
 
-@pytest.mark.parametrize("replies", ["true", repetition("false")])
+@pytest.mark.parametrize("replies", ["true", "false"])
 def test_missed_rounds_update_such_a_state_as_sampling_does(tmp_path, rules, replies):
     assert_trace_equals_sampling(tmp_path, f"optimizer={rules}:proxskip optimizer.replies={replies}")
 

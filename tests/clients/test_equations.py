@@ -15,9 +15,8 @@ from distopt.training.worker.worker_programs import draw_initial_values
 from distopt.trees import named
 from tests.clients.equations import COMMON, METHODS, expected, matrix
 from tests.clients.tools import built, trained
-from tests.marks import repetition
 
-pytestmark = pytest.mark.vectorized
+pytestmark = [pytest.mark.slow, pytest.mark.vectorized]
 
 ENGINES = {"single": "launcher.width=1", "batched": "launcher.width=4", "chained": ""}
 
@@ -32,8 +31,8 @@ ENGINES = {"single": "launcher.width=1", "batched": "launcher.width=4", "chained
         ("momentum", "single"),
         ("fednova", "single"),
         ("easgd", "single"),
-        repetition("reset", "single"),
-        repetition("easgd", "batched"),
+        ("reset", "single"),
+        ("easgd", "batched"),
     ],
 )
 def test_a_run_follows_the_equations(method, engine, monkeypatch):

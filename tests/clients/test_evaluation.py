@@ -72,6 +72,7 @@ def test_the_worst_tenth_is_rounded_up():
     assert (worst_tenth(values, "higher"), worst_tenth(values, "lower")) == (0.5, 9.5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("room", [per_client.ROOM, 100])
 def test_clients_are_measured_on_their_own_samples(room, monkeypatch):
     monkeypatch.setattr(per_client, "ROOM", room)
@@ -89,6 +90,7 @@ def test_clients_are_measured_on_their_own_samples(room, monkeypatch):
         assert row["client_mean_loss"] != pytest.approx(row["loss"], rel=1e-3)
 
 
+@pytest.mark.slow
 def test_a_run_leaves_a_table_and_a_figure_of_its_clients_and_replays(tmp_path, capsys):
     words = ["launcher=sim", "model=logistic", "optimizer=fedavg", "workers=20", "dataset.partition=dirichlet"]
     words += ["clients.share=0.1", "clients.epochs=1", "epochs=2", "evaluate.clients=true", "evaluate.points=4"]
@@ -107,6 +109,7 @@ def test_a_run_leaves_a_table_and_a_figure_of_its_clients_and_replays(tmp_path, 
     assert capsys.readouterr().out.startswith("identical")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("names", "written"),
     [(["Oslo", "=Bonn", "007"], ["007", "'=Bonn", "Oslo"]), ([123456789.0, -2.0], ["-2", "123456789"])],

@@ -12,6 +12,8 @@ from distopt.training.server.update import compile_fold
 from scripts import flower
 from tests.clients.tools import SIZES, built
 
+pytestmark = pytest.mark.slow
+
 STORED = json.loads((Path(__file__).parents[1] / "data" / "flower.json").read_text())
 ADAPTIVE = "optimizer.server.learning_rate=0.1 optimizer.server.initial_accumulator_value=0"
 WEIGHTED = "local=sgd clients.weighting=samples"

@@ -11,6 +11,8 @@ from distopt.training.pipeline.visits import guess_per_client, reads_worker_coun
 from distopt.training.spec.resolve import resolve
 from tests.absences.tools import build_task
 
+pytestmark = pytest.mark.slow
+
 RULE = """
 import jax.numpy as jnp
 from distopt.optimizers.parts import DELTA

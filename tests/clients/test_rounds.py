@@ -39,6 +39,7 @@ def test_a_local_epoch_takes_each_sample_once_and_each_round_shuffles_anew():
     assert np.array_equal(first, RoundSampler(4, seed=0).batches(shard, 7, 0, 6))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "rounds"),
     [
@@ -70,6 +71,7 @@ def test_a_slow_client_delays_the_rounds_that_it_is_in():
     assert seconds[present].min() > 5 * seconds[~present].max()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("partition", ["iid", "dirichlet", "key"])
 def test_a_prediction_has_the_rounds_of_the_run(partition):
     words = f"optimizer=fedavg workers=30 clients.share=0.2 clients.epochs=2 epochs=4 dataset.partition={partition}"
@@ -80,6 +82,7 @@ def test_a_prediction_has_the_rounds_of_the_run(partition):
     assert (foreseen["updates"], foreseen["steps"]) == (10, experiment.budget.steps.sum())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "copies"),
     [
@@ -103,6 +106,7 @@ ROUND_BASED = ["synchronous", "averaging", "post_local", "diloco", "slowmo", "fe
 ROUND_BASED += ["scaffold", "easgd", "eamsgd optimizer.synchronous=true", "fedavg", "fedadam", "fedyogi", "fedadagrad"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ROUND_BASED)
 def test_every_method_with_rounds_takes_a_share(name):
     experiment = built(f"optimizer={name} clients.share=0.5 clients.epochs=1")
@@ -114,6 +118,7 @@ def test_every_method_with_rounds_takes_a_share(name):
     assert {len(leaf) for leaf in jax.tree.leaves(state.table)} <= {12}
 
 
+@pytest.mark.slow
 def test_presets_set_sgd_and_weights_unless_the_user_does():
     for name in ("fedavg", "fedadam", "fedyogi", "fedadagrad"):
         config = compose([f"optimizer={name}"])
@@ -129,6 +134,7 @@ def test_a_run_by_key_is_found_again_by_its_command():
     assert fingerprint(asked) == fingerprint(experiment.config)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "warning"),
     [
@@ -146,6 +152,7 @@ def test_warnings(words, warning):
     assert [warning in each for each in found] == ([True] if warning else [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "message"),
     [
@@ -172,6 +179,7 @@ def test_a_share_of_nobody_is_refused_before_the_data_are_read():
         validate(compose(["optimizer=fedavg", "clients.share=0.1"]))
 
 
+@pytest.mark.slow
 def test_data_that_cannot_be_read_are_the_only_problem_of_a_run_by_key(tmp_path):
     with pytest.raises(ConfigError) as refused:
         build(configured(f"optimizer=fedavg clients.share=0.1 dataset=npz dataset.file={tmp_path}/none.npz"))
@@ -179,6 +187,7 @@ def test_data_that_cannot_be_read_are_the_only_problem_of_a_run_by_key(tmp_path)
     assert "none.npz" in problem
 
 
+@pytest.mark.slow
 def test_too_much_state_is_refused_with_the_way_out(monkeypatch):
     monkeypatch.setattr(memory, "free", lambda: 2000)
     with pytest.raises(ConfigError, match=r"workers=12: the state of all clients .* local.on_pull=reset"):

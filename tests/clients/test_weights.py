@@ -12,7 +12,9 @@ from distopt.schema.choices import descriptions
 from distopt.training.building import build
 from tests.clients.tools import built
 from tests.launchers.ray.thread_group import replace_group
-from tests.marks import repetition, threads
+from tests.marks import threads
+
+pytestmark = pytest.mark.slow
 
 SIZES = {"a": 850, "b": 50, "c": 100, "d": 50}
 SLOPES = {"a": 1.0, "b": -1.0, "c": -2.0, "d": -1.0}
@@ -48,9 +50,9 @@ def measure_excess(run, rows):
         "optimizer=synchronous",
         "optimizer=hierarchical optimizer.period=2",
         "optimizer=averaging cluster.network.collective=ring",
-        repetition("optimizer=averaging cluster.server.count=2"),
-        repetition("optimizer=diloco fragments.count=2"),
-        repetition("optimizer=synchronous compression=ef21 compression.encoder.share=0.5"),
+        "optimizer=averaging cluster.server.count=2",
+        "optimizer=diloco fragments.count=2",
+        "optimizer=synchronous compression=ef21 compression.encoder.share=0.5",
     ],
 )
 def test_rounds_minimize_the_loss_over_all_samples_unless_shards_are_to_count_equally(table, method):

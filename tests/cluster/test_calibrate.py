@@ -57,6 +57,7 @@ def real(tmp_path):
     return folders.write(tmp_path / "real", settings=settings, facts=folders.info(clock="wall"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "quorum"),
     [
@@ -76,6 +77,7 @@ def test_a_known_cluster_is_found_again(cluster, quorum):
     assert found.spread < 0.02
 
 
+@pytest.mark.slow
 def test_fixed_times_are_found_exactly():
     fixed = Cluster(step=Law(0.01), server=Law(0.001), up=Link(0.003), down=Link(0.003), start_s=2.0)
     found = calibrate(commits(fixed, windows=10, workers=3))
@@ -86,11 +88,13 @@ def test_fixed_times_are_found_exactly():
     assert found.start_s == pytest.approx(2.0, rel=1e-3)
 
 
+@pytest.mark.slow
 def test_workers_that_fetch_the_center_before_they_commit_take_the_way_twice():
     found = calibrate(commits(NOISY, bytes_center=0), pulls=True)
     assert found.latency_s == pytest.approx(0.006, rel=0.05)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("quorum", [1, 6])
 def test_dropped_commits_are_part_of_no_update(quorum):
     frame = commits(NOISY, quorum, max_staleness=6 // quorum - 1)
@@ -98,10 +102,12 @@ def test_dropped_commits_are_part_of_no_update(quorum):
     assert calibrate(frame).latency_s == pytest.approx(0.006, rel=0.05)
 
 
+@pytest.mark.slow
 def test_unequal_workers_are_told_from_chance():
     assert calibrate(commits(NOISY._replace(spread=0.5), workers=50, windows=30)).spread == pytest.approx(0.5, rel=0.25)
 
 
+@pytest.mark.slow
 def test_what_the_server_did_not_record_still_occupies_it():
     frame = commits(NOISY._replace(server=Law(0.02)))
     found = calibrate(frame.assign(server_s=0.005))
@@ -109,6 +115,7 @@ def test_what_the_server_did_not_record_still_occupies_it():
     assert found.server.seconds == pytest.approx(0.02, rel=0.02)
 
 
+@pytest.mark.slow
 def test_slow_changes_are_no_variation_of_steps():
     frame = commits(NOISY._replace(step=Law(0.01)))
     drift = np.linspace(1, 3, len(frame))
@@ -117,6 +124,7 @@ def test_slow_changes_are_no_variation_of_steps():
     assert found.step.cv < 0.05
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("quorum", [1, 8])
 def test_a_cluster_gives_back_the_time_it_was_measured_on(quorum):
     frame = commits(NOISY, quorum)
@@ -161,6 +169,7 @@ def test_lines_tell_bandwidth_from_latency():
     assert line([]) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 4])
 def test_measured_lines_predict_other_bandwidths(workers):
     real = Cluster(Law(0.01, "gamma", 0.3), Law(0.005), Link(0.004), Link(0.004), start_s=1.0)
@@ -195,6 +204,7 @@ def test_hydra_finds_the_file(real, capsys):
     assert Cluster.from_settings(group).step.seconds == pytest.approx(0.03)
 
 
+@pytest.mark.slow
 def test_the_name_is_that_of_the_file(real, tmp_path, capsys):
     path = tmp_path / "mine.yaml"
     assert call(real, "--output", path, "--format", "json") == 0
@@ -213,6 +223,7 @@ def test_runs_that_measured_nothing_are_refused(tmp_path, launcher, status, word
         call(folder)
 
 
+@pytest.mark.slow
 def test_runs_whose_exchanges_cannot_be_measured_are_refused(tmp_path):
     settings = folders.config("agn", launcher={"name": "ray"})
     rows = folders.commits().assign(hidden_s=0.1)
@@ -254,6 +265,7 @@ def test_distances_between_distributions_and_curves():
     assert np.isnan(relative_error(0.0, 1.0))
 
 
+@pytest.mark.slow
 def test_virtual_time_repeats_the_run(tmp_path, capsys):
     overrides = ["launcher=sim", "model=booth", "dataset=none", "stop.updates=200", "cluster=ethernet_1g"]
     made = runner.run(

@@ -60,6 +60,7 @@ def test_commits_and_replies_hinder_each_other(commits, replies, slowdown):
     assert (ports.end()[0], ports.due) == (11.0, NEVER)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("step_s", [1e-3, 1e-2, 1e-1])
 def test_asynchronous_workers_never_exceed_their_links_and_get_half_at_least(step_s):
     workers, transfer_s = 16, 2 * 15 / 16 * SIZE / RATE
@@ -105,6 +106,7 @@ def simulate_connections(workers, step_s, exchanges):
     return np.mean(times[2 * workers :])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("workers", "step_s"), [(4, 0.3), (4, 20), (16, 0.3), (16, 2)])
 def test_asynchronous_exchanges_take_about_what_single_connections_would(workers, step_s):
     link = Link(0.0, SIZE)
@@ -113,6 +115,7 @@ def test_asynchronous_exchanges_take_about_what_single_connections_would(workers
     assert 0.98 < modelled / simulate_connections(workers, step_s, 200) < 1.12
 
 
+@pytest.mark.slow
 def test_prediction_simulation_and_retiming_agree(capsys, tmp_path):
     overrides = (
         "model=booth dataset=none optimizer=agn optimizer.window=8 steps=40 launcher=sim launcher.width=1 seed=3"
@@ -129,6 +132,7 @@ def test_prediction_simulation_and_retiming_agree(capsys, tmp_path):
     assert times[0] != pytest.approx(times[1], rel=0.02)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("overrides", ["optimizer=sgp", "optimizer=averaging cluster.network.collective=ring"])
 def test_methods_without_a_server_are_unaffected(capsys, overrides):
     for colocated in ("true", "false"):
@@ -137,6 +141,7 @@ def test_methods_without_a_server_are_unaffected(capsys, overrides):
     assert printed[: len(printed) // 2] == printed[len(printed) // 2 :]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "reason"),
     [

@@ -8,6 +8,8 @@ import pytest
 from distopt.cli import main
 from distopt.cluster import Cluster, Draws, Law, Workload
 
+pytestmark = pytest.mark.slow
+
 EXACT = "cluster.step.law=deterministic launcher=sim steps=10 optimizer.window=1"
 LINKS = "cluster.network.up.bytes_per_s=4e6 cluster.network.down.bytes_per_s=4e6"
 MILLION = f"--parameters 1e6 --samples 1000 {LINKS}"  # a message takes one second

@@ -47,6 +47,7 @@ def test_a_lost_window_is_computed_whole_also_where_others_hide_their_exchange()
     assert hidden["time_s"] == pytest.approx(plain["time_s"], rel=0.1)
 
 
+@pytest.mark.slow
 def test_failures_come_at_their_rate():
     never = predict(FAILING._replace(failure_s=float("inf")), load(steps=5000))
     often = predict(FAILING._replace(failure_s=100.0), load(steps=5000))
@@ -61,6 +62,7 @@ def test_every_failure_counts_also_if_a_worker_fails_twice_between_updates():
     assert found["bytes_down"] == (found["commits"] + found["failures"]) * 30, "each return fetches the center"
 
 
+@pytest.mark.slow
 def test_a_worker_that_returns_has_the_center_of_its_return():
     """The others go on while a worker is away: but for its pull, its next commit would be very stale."""
     away = FAILING._replace(downtime_s=1000.0, failure_s=300.0)

@@ -117,6 +117,7 @@ def test_who_is_done_is_not_waited_for(lag: int) -> None:
     assert committers(updates) == [[0, 1, 2], [1, 2], [1]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("meetings", [False, True])
 def test_lost_windows_are_done_again_and_the_seed_decides_everything(meetings: bool) -> None:
     failing = NOISY._replace(failure_s=10.0, downtime_s=2.0, shared=True)

@@ -6,6 +6,7 @@ import pytest
 from distopt.cluster.ports import NEVER, Port, passed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("servers", [1, 3])
 def test_messages_under_way_are_equally_fast(servers):
     rng = np.random.default_rng(servers)

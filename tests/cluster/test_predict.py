@@ -44,6 +44,7 @@ def test_a_run_ends_at_the_first_of_its_limits():
     assert (nothing["time_s"], nothing["commits"], nothing["staleness_histogram"]) == (0, 0, [])
 
 
+@pytest.mark.slow
 def test_the_command_writes_json(capsys):
     arguments = ["workers=20", "cluster=thesis", "optimizer=agn", "optimizer.window=15", "batch_size=128"]
     size = ["--samples", "60000", "--parameters", "4798010"]
@@ -57,6 +58,7 @@ def test_the_command_writes_json(capsys):
     assert found["bytes_up"] == found["commits"] * 4 * 4_798_010
 
 
+@pytest.mark.slow
 def test_the_command_writes_a_table_and_looks_at_the_data(capsys):
     code, out, _ = command(capsys, "workers=4", "optimizer=synchronous", "optimizer.window=1", "epochs=1")
     lines = dict(line.split(None, 1) for line in out.splitlines())
@@ -67,6 +69,7 @@ def test_the_command_writes_a_table_and_looks_at_the_data(capsys):
     assert "server_busy" in lines
 
 
+@pytest.mark.slow
 def test_the_prediction_of_a_run_to_resume_is_that_of_its_settings(capsys, tmp_path):
     words = ["workers=3", "optimizer=agn", "launcher=sim", "dataset=none", "model=booth", "stop.updates=9"]
     words += ["checkpoint.every=3"]  # as any run that can be resumed; checkpoints need memory
@@ -74,6 +77,7 @@ def test_the_prediction_of_a_run_to_resume_is_that_of_its_settings(capsys, tmp_p
     assert command(capsys, f"resume={tmp_path}") == command(capsys, *words)
 
 
+@pytest.mark.slow
 def test_without_a_server_none_is_busy(capsys):
     code, out, _ = command(capsys, "workers=4", "optimizer=dpsgd", "epochs=1", "--samples", "1500")
     assert code == 0
@@ -81,6 +85,7 @@ def test_without_a_server_none_is_busy(capsys):
     assert "server_busy" not in out
 
 
+@pytest.mark.slow
 def test_neighbours_pull_nothing_after_a_failure(capsys):
     words = ["workers=3", "optimizer=dpsgd", "steps=20", "cluster.failures.mean_time_s=0.2", "--format", "json"]
     found = json.loads(command(capsys, *words)[1])
@@ -88,6 +93,7 @@ def test_neighbours_pull_nothing_after_a_failure(capsys):
     assert found["bytes_down"] == found["bytes_up"]
 
 
+@pytest.mark.slow
 def test_unequal_shards_decide_how_long_a_run_takes(capsys):
     words = ["workers=8", "optimizer=averaging", "dataset.partition=dirichlet", "epochs=2"]
     words += ["budget=per_worker", "clients.weighting=equal"]
@@ -95,6 +101,7 @@ def test_unequal_shards_decide_how_long_a_run_takes(capsys):
     assert workload_from_config(config).steps.tolist() == build(config).budget.steps.tolist()
 
 
+@pytest.mark.slow
 def test_options_may_stand_before_overrides(capsys):
     words = ["workers=4", "epochs=1", "--samples", "1500"]
     assert command(capsys, *words) == command(capsys, words[0], *words[2:], words[1])
@@ -116,6 +123,7 @@ def test_what_a_prediction_leaves_out_is_told(capsys):
     assert "without the statistics that commits carry" in told
 
 
+@pytest.mark.slow
 def test_more_workers_than_samples_can_be_predicted(capsys):
     words = ["workers=2000", "epochs=1", "budget=per_worker"]
     code, out, _ = command(capsys, *words, "--samples", "1500", "--format", "json")
@@ -133,17 +141,20 @@ def test_mistakes_end_with_their_names(capsys):
     assert "stop.updates" in err
 
 
+@pytest.mark.slow
 def test_servers_are_refused_by_the_name_that_was_set(capsys):
     code, _, err = command(capsys, "workers=8", "steps=20", "optimizer=halos", "launcher.servers=2")
     assert code == 1
     assert "set launcher.servers=1" in err
 
 
+@pytest.mark.slow
 def test_a_prediction_says_that_it_cannot_know_when_windows_end(capsys):
     words = ["workers=2", "steps=20", "optimizer=easgd", "optimizer.equilibrium=relative"]
     assert "training decides when windows end" in command(capsys, *words)[2]
 
 
+@pytest.mark.slow
 def test_a_prediction_without_data_ends_by_updates(capsys):
     code, out, _ = command(capsys, "dataset=none", "model=beale", "stop.updates=50", "--format", "json")
     found = json.loads(out)
@@ -151,6 +162,7 @@ def test_a_prediction_without_data_ends_by_updates(capsys):
     assert found["bytes_up"] == 50 * 2 * 4
 
 
+@pytest.mark.slow
 def test_the_workload_of_a_configuration():
     config = validate(compose(["workers=4", "optimizer=sequential", "epochs=2", "batch_size=10", "budget=per_worker"]))
     load = workload_from_config(config, samples=1001, parameters=100)
@@ -173,6 +185,7 @@ def test_a_late_start_is_no_failure_but_takes_its_bytes():
     assert late["bytes_down"] == plain["bytes_down"] + 2 * 7
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sorted(SIZES))
 def test_a_prediction_needs_no_files_of_a_data_set_that_is_known(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     monkeypatch.setattr(datasets, "load", lambda settings: pytest.fail("the data were loaded"))

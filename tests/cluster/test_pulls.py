@@ -39,6 +39,7 @@ def test_every_commit_has_a_pull_before_it(quorum, shared):
     assert (between > 0) == (quorum != ALL)
 
 
+@pytest.mark.slow
 def test_pulls_make_commits_fresher_and_bytes_are_those_of_both_answers():
     work = load(8, 300, bytes_up=50, bytes_down=70)
     plain, pulling = (predict(NOISY, each) for each in (work, work._replace(bytes_center=40)))

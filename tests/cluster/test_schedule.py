@@ -178,6 +178,7 @@ def test_changing_one_part_of_the_cluster_leaves_the_other_draws_alone():
     assert (ratios > 2).mean() == pytest.approx(0.1, abs=0.08)
 
 
+@pytest.mark.slow
 def test_spread_changes_how_fast_workers_are_not_how_fast_they_are_together():
     wide = Cluster(Law(1.0), spread=0.5)
     means = [commits[0] for commits in by_worker(schedule(wide, load(5000, 1, 1)), "compute_s").values()]

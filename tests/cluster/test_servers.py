@@ -24,6 +24,7 @@ def test_an_exchange_without_compute_has_the_textbook_time(workers, servers):
     assert max(commit.exchange_s for commit in second.commits) == pytest.approx(2 * way)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("workers", "servers"), [(64, 1), (64, 8), (4, 8)])
 def test_asynchronous_commits_take_their_way_until_the_ports_are_full(workers, servers):
     cluster = LINE._replace(servers=servers, step=Law(0.01, "exponential"))
@@ -40,6 +41,7 @@ def test_work_is_divided_and_takes_turns():
     assert predict(cluster, load(2, 1))["server_busy"] == pytest.approx(0.4 / 1.4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("synchrony", [ASYNCHRONOUS, BARRIER])
 def test_more_servers_are_never_slower_and_lose_nothing(synchrony):
     found = [predict(BUSY._replace(servers=count), load(16, 50, synchrony, bytes_center=SIZE)) for count in (1, 2, 8)]

@@ -29,6 +29,7 @@ def change(settings, key, value):
     return changed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", choices("cluster"))
 def test_presets_build(presets, name):
     group = presets[name]
@@ -36,6 +37,7 @@ def test_presets_build(presets, name):
     assert Cluster.from_settings(group).name == name
 
 
+@pytest.mark.slow
 def test_presets_say_how_fast_their_links_are(presets):
     links = {name: Cluster.from_settings(group).up for name, group in presets.items()}
     speeds = [links[name].bytes_per_s for name in ("wan", "ethernet_1g", "ethernet_10g", "infiniband_fdr", "nvlink")]
@@ -153,6 +155,7 @@ def test_a_trace_needs_a_file(settings):
     assert "needs cluster.step.law=trace" in check_settings(change(settings, "step.trace", "times.csv"))[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("control", "same"),
     [

@@ -22,6 +22,7 @@ def staleness(cluster, workers, commits, seed=0):
     return np.array(values), commits - pulled
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("spread", [0.0, 1.5])
 @pytest.mark.parametrize("law", ["deterministic", "gamma", "exponential", "lognormal", "pareto"])
 def test_mean_staleness_is_n_minus_1_whatever_the_law(law, spread):
@@ -38,6 +39,7 @@ def test_deterministic_steps_make_all_commits_equally_stale():
     assert set(values[20:]) == {19}
 
 
+@pytest.mark.slow
 def test_exponential_steps_make_staleness_geometric():
     n, commits = 10, 40_000
     values, _ = staleness(Cluster(Law(1.0, "exponential")), n, commits)
@@ -65,6 +67,7 @@ def mean_value_analysis(customers, think_s, *service_s):
     return throughput
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("law", [Law(1.0, "exponential"), Law(1.0, "gamma", 0.3)])
 @pytest.mark.parametrize(("workers", "service"), [(3, 0.1), (8, 0.12), (20, 0.2)])
 def test_throughput_and_utilisation_are_those_of_a_closed_queue(law, workers, service):
@@ -83,12 +86,14 @@ def test_a_saturated_server_sets_the_pace():
     assert found["time_s"] == pytest.approx(1.0 + 1000 * 0.5)
 
 
+@pytest.mark.slow
 def test_a_barrier_of_exponential_workers_waits_for_their_maximum():
     """E max of n exponentials is the n-th harmonic number."""
     found = predict(Cluster(Law(1.0, "exponential")), Workload(10, 1, np.full(10, 4000), BARRIER))
     assert found["time_s"] / 4000 == pytest.approx(sum(1 / k for k in range(1, 11)), rel=0.02)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("workers", "up", "down"), [(3, 0.5, 0.5), (8, 0.1, 0.3)])
 def test_messages_that_share_ports_are_a_closed_network_of_queues(workers, up, down):
     links = {"up": Link(0.1, 1 / up), "down": Link(0.2, 1 / down)}

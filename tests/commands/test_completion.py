@@ -29,6 +29,7 @@ def test_bash_completes(line, offered):
     assert ended.stdout.split() == offered, ended.stderr
 
 
+@pytest.mark.slow
 def test_groups_choices_and_keys():
     assert candidates("opt") == ["optimizer="]
     assert candidates("cluster=w") == ["cluster=wan"]

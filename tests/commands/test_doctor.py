@@ -13,6 +13,7 @@ from distopt.launchers.ray.hosts.network import PATTERNS
 from scripts.tools.processes import Launched, distopt
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_every_pattern_is_measured_and_the_file_is_a_cluster(tmp_path: Path) -> None:
     with Launched("doctor", "--network", "--processes", "3", "--format", "json", cwd=tmp_path) as launched:
@@ -32,6 +33,7 @@ def test_every_pattern_is_measured_and_the_file_is_a_cluster(tmp_path: Path) -> 
     assert found.shared
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "code", "said"),
     [

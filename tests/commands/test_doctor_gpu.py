@@ -73,6 +73,7 @@ def verify_before_and_after_damage(folder):
         return sound, list(verify(here))
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_every_check_passes_on_cpu_devices_and_notices_one_wrong_weight(tmp_path):
     with four_devices() as call:
@@ -118,6 +119,7 @@ def run_out_of_memory():
     return patch.object(Single, "take", side_effect=RuntimeError("RESOURCE_EXHAUSTED: no room"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "fault", "detail"),
     [
@@ -133,6 +135,7 @@ def test_a_planted_fault_fails_its_check(tmp_path, name, fault, detail):
     assert result.detail.startswith(detail)
 
 
+@pytest.mark.slow
 def test_a_run_that_falls_back_to_the_cpu_fails(tmp_path, monkeypatch):
     monkeypatch.setattr(CpuDevices, "is_gpu", Machine.is_gpu)
     with pytest.raises(Failure, match="it trained on the CPU"):
@@ -170,6 +173,7 @@ def test_only_references_are_kept_off_the_gpus_and_no_command_joins_a_cluster(tm
     assert [Machine(tmp_path).call(["run"], on_cpu=on_cpu) for on_cpu in (True, False)] == ["cpu,\n", ",\n"]
 
 
+@pytest.mark.slow
 def test_without_a_gpu_the_command_fails_and_writes_its_report(tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("JAX_PLATFORMS", "cpu")
     assert main(["doctor", "--gpu", "--output", str(tmp_path / "gpu.json")]) == 1
@@ -179,6 +183,7 @@ def test_without_a_gpu_the_command_fails_and_writes_its_report(tmp_path, monkeyp
     assert {check["status"] for check in report["checks"][2:]} == {SKIPPED}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("is_affected", "flags"), [(True, ""), (True, regressions.NATIVE_ATOMICS), (False, "")])
 def test_a_regression_of_jaxlib_is_named_until_it_is_remedied(monkeypatch, capsys, is_affected, flags):
     monkeypatch.setattr(checks, "verify", lambda _: [])

@@ -9,7 +9,8 @@ import pandas as pd
 import pytest
 
 from tests.launchers.ray.replays import run_here
-from tests.marks import mark_repetitions
+
+pytestmark = pytest.mark.slow
 
 PROBLEM = "model=quadratic dataset=none local=sgd optimizer.window=2 epochs=null"
 NOISY = f"launcher=sim {PROBLEM} workers=2 stop.seconds=1 cluster.step.law=exponential target=0.05"
@@ -30,7 +31,7 @@ def read_output(line):
     return ended.stdout
 
 
-@pytest.mark.parametrize("name", mark_repetitions(COMMANDS, COMMANDS.keys() - {"advice with a re-timed method"}))
+@pytest.mark.parametrize("name", COMMANDS)
 def test_compare_gives_the_leaders_times_seeds_and_verdicts_of_the_command(name, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("study.yaml").write_text(json.dumps(STUDY))

@@ -72,6 +72,7 @@ def test_a_command_replaces_only_its_own_tables_and_pages(name):
     assert {path.read_text() for path in paths} == {"my notes\n"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("notes", ["# Draft\n\n{table}", "{table}\nAGN looks best.\n"])
 def test_notes_around_the_table_of_an_earlier_release_stay(notes):
     run_commands([f"{SWEEP} optimizer=agn"])
@@ -95,6 +96,7 @@ def test_a_sweep_prints_its_own_runs_and_saves_the_whole_folders_table(capsys):
     assert Path("out/comparison.csv").read_text() == capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_a_file_that_the_user_names_is_replaced():
     folders.sweep(Path("out"), ["agn"])
     Path("out/report.html").write_text("my notes")
@@ -102,6 +104,7 @@ def test_a_file_that_the_user_names_is_replaced():
     assert "distopt" in Path("out/report.html").read_text()
 
 
+@pytest.mark.slow
 def test_new_columns_come_after_those_of_the_last_release(capsys):
     folders.sweep(Path("out"), ["agn"])
     run_commands(["compare out --format csv"])

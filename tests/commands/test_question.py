@@ -15,6 +15,7 @@ def sweep(capsys, folder, words):
     return capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_the_latest_question_holds_also_for_runs_that_had_finished(tmp_path, capsys):
     assert "\nFinal validation loss\n" in sweep(capsys, tmp_path, "metric=loss")
     assert (tmp_path / "answer.md").read_text().startswith("Final validation loss")
@@ -49,6 +50,7 @@ def test_a_bad_question_is_refused_before_any_run(tmp_path, capsys, words, error
     assert not list(tmp_path.glob("*/run.json"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "goal"),
     [("", ("loss", 0.5)), ("target=0.4", ("loss", 0.4)), ("metric=accuracy", ("accuracy", None))],
@@ -60,6 +62,7 @@ def test_a_tuning_takes_the_goal_of_its_experiment(tmp_path, words, goal):
     assert (settings.metric, settings.target) == goal
 
 
+@pytest.mark.slow
 def test_a_target_for_the_pretraining_experiment_keeps_the_primary_metric():
     assert read_settings(Overrides.parse("experiment=pretrain"))[0].metric == "loss"
     assert read_settings(Overrides.parse("experiment=pretrain target=3"))[0].metric is None

@@ -93,6 +93,7 @@ def test_every_command_says_whether_it_ranks():
     assert sorted(COMMANDS) == sorted({*map(name_command, TRAINERS), *READERS, *UNRANKED})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", TRAINERS)
 def test_a_command_that_trains_keeps_methods_and_problems_apart(command):
     ended = train(command, "./v1.py,./v2.py")
@@ -120,6 +121,7 @@ def find_commands(text):
     return [shlex.split(line)[2:] for line in lines if line.strip().startswith("distopt run optimizer=")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", TRAINERS)
 def test_every_printed_command_repeats_a_stored_run(command):
     ended = train(command, "./v1.py,averaging", *["local.learning_rate=0.1,0.3"] * (command == "run"))
@@ -138,6 +140,7 @@ def test_every_printed_command_repeats_a_stored_run(command):
         np.testing.assert_array_equal(again.params[name], weights)
 
 
+@pytest.mark.slow
 def test_a_command_that_reads_keeps_them_apart_too():
     train("run", "./v1.py")
     Path("v1.py").write_text(METHOD.format(3))
@@ -155,6 +158,7 @@ def test_a_command_that_reads_keeps_them_apart_too():
     assert all(text in page for text in (*versions, *rows["group"]))
 
 
+@pytest.mark.slow
 def test_an_edited_baseline_gets_no_further_search():
     benchmark = BENCHMARK | {"optimizers": ["./v1.py"], "searches": 2}
     Path("benchmark.yaml").write_text(json.dumps(benchmark))
@@ -164,6 +168,7 @@ def test_an_edited_baseline_gets_no_further_search():
     assert train("benchmark", "./v1.py", "searches=1", "--cost").returncode == 0, "as yours it has a row of its own"
 
 
+@pytest.mark.slow
 def test_a_figure_joins_problems_only_along_the_setting_that_changes_them():
     source = (
         "import numpy as np\ndef rows(gap):\n    return [(np.float32([gap * (i % 2), i]), i % 2) for i in range(99)]\n"

@@ -19,6 +19,7 @@ def sweep(tmp_path):
     return tmp_path / "sweep"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("format", ["table", "csv", "markdown", "latex"])
 def test_compare_prints_a_row_per_configuration(sweep, capsys, format):
     assert call(compare, sweep, "--format", format) == 0
@@ -26,11 +27,13 @@ def test_compare_prints_a_row_per_configuration(sweep, capsys, format):
     assert sum(line.lstrip("| ,").startswith(("agn", "adag")) for line in lines) == 2
 
 
+@pytest.mark.slow
 def test_compare_says_what_the_target_is(sweep, capsys):
     call(compare, sweep, "--target", "0.5", "--reference", "agn")
     assert "validation accuracy, target >= 0.5; TE: temporal efficiency over agn" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("format", ["table", "markdown", "latex"])
 def test_compare_shows_intervals_and_all_columns_when_asked(sweep, capsys, format):
     call(compare, sweep, "--format", format)
@@ -41,6 +44,7 @@ def test_compare_shows_intervals_and_all_columns_when_asked(sweep, capsys, forma
     assert "samples/s" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("status", ["diverged", "failed", "interrupted"])
 @pytest.mark.parametrize("format", ["table", "csv", "markdown", "latex", "json"])
 def test_a_run_without_a_result_is_in_every_table(sweep, capsys, format, status):
@@ -53,6 +57,7 @@ def test_a_run_without_a_result_is_in_every_table(sweep, capsys, format, status)
     assert status in printed
 
 
+@pytest.mark.slow
 def test_compare_a_target_nobody_reaches(sweep, capsys):
     assert call(compare, sweep, "--target", "2") == 0
     printed = capsys.readouterr().out
@@ -66,6 +71,7 @@ def test_compare_a_metric_that_was_never_a_number(tmp_path, capsys):
     assert "no target, as no finished run has a value of this metric" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("table", "first"), [("profile", "optimizer,score"), ("sensitivity", "group,optimizer")])
 def test_compare_over_a_grid(tmp_path, capsys, table, first):
     for name in ("agn", "adag"):
@@ -82,6 +88,7 @@ def test_compare_over_a_grid(tmp_path, capsys, table, first):
     assert len(json.loads(capsys.readouterr().out)[table]) == 2
 
 
+@pytest.mark.slow
 def test_compare_as_json(sweep, capsys):
     assert call(compare, sweep, "--format", "json", "--target", "2") == 0
     found = json.loads(capsys.readouterr().out, parse_constant=pytest.fail)
@@ -95,6 +102,7 @@ def test_compare_as_json(sweep, capsys):
     assert low < value < high
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("format", "infinite", "missing"),
     [("csv", ",inf,", ",,"), ("json", ': "inf"', ": null"), ("markdown", "∞", "–"), ("latex", r"$\infty$", "--")],
@@ -115,6 +123,7 @@ def test_a_target_never_reached_is_no_missing_target(sweep, capsys, format, infi
     assert reached.count(missing) > 0
 
 
+@pytest.mark.slow
 def test_compare_names_the_setting_that_keeps_groups_apart(sweep, capsys):
     settings = folders.config("agn", batch_size=64)
     folders.write(sweep / "large", settings=settings, eval_rows=folders.evals("dynsgd"))
@@ -126,6 +135,7 @@ def test_compare_names_the_setting_that_keeps_groups_apart(sweep, capsys):
     assert [each["differs"] for each in found["groups"]] == [{"batch_size": "32"}, {"batch_size": "64"}]
 
 
+@pytest.mark.slow
 def test_compare_shows_what_it_can_and_exits_with_an_error(sweep, capsys):
     (sweep / "agn-0" / "evals.parquet").write_bytes(b"")
     assert call(compare, sweep) == 1
@@ -144,6 +154,7 @@ def test_compare_without_a_run(tmp_path, capsys, format):
         assert json.loads(printed.out)["problems"]
 
 
+@pytest.mark.slow
 def test_plot_writes_into_the_folder_and_into_each_run(tmp_path, capsys):
     for name in ("agn", "adag"):
         folders.write(tmp_path / name, settings=folders.config(name))
@@ -155,6 +166,7 @@ def test_plot_writes_into_the_folder_and_into_each_run(tmp_path, capsys):
     assert (tmp_path / "plots" / "temporal_efficiency.png").is_file()
 
 
+@pytest.mark.slow
 def test_plot_of_one_run_with_another_axis_into_another_folder(sweep, tmp_path):
     assert call(plot, sweep / "agn-0", "--x", "bytes", "--metric", "loss", "--output", tmp_path / "out") == 0
     names = {path.name for path in (tmp_path / "out").iterdir()}
@@ -163,6 +175,7 @@ def test_plot_of_one_run_with_another_axis_into_another_folder(sweep, tmp_path):
     assert not (sweep / "agn-0" / "plots").exists()
 
 
+@pytest.mark.slow
 def test_plot_goes_on_without_the_run_it_cannot_read(tmp_path, capsys):
     folders.write(tmp_path / "good")
     bad = folders.write(tmp_path / "bad")
@@ -174,6 +187,7 @@ def test_plot_goes_on_without_the_run_it_cannot_read(tmp_path, capsys):
     assert str(tmp_path / "plots" / "overview.png") in printed.out
 
 
+@pytest.mark.slow
 def test_plot_says_which_runs_have_no_such_metric(tmp_path, capsys):
     folders.write(tmp_path / "digits", settings=folders.config(batch_size=64))
     folders.near_optimum(tmp_path / "function")
@@ -181,6 +195,7 @@ def test_plot_says_which_runs_have_no_such_metric(tmp_path, capsys):
     assert capsys.readouterr().err == "1 folder left out: 1 without accuracy\n"
 
 
+@pytest.mark.slow
 def test_help_needs_no_heavy_import():
     code = "import sys, distopt.commands.compare, distopt.commands.plot\n"
     code += "print({'pandas', 'matplotlib'} & set(sys.modules))"

@@ -12,6 +12,8 @@ from distopt import cli
 from distopt.config import compose, validate
 from scripts.tools.processes import Launched, distopt
 
+pytestmark = pytest.mark.slow
+
 SMALL = ("launcher=sim", "model=booth", "dataset=none", "local=sgd", "local.learning_rate=0.001", "evaluate.points=2")
 SWEEP = ("run", *SMALL, "optimizer=agn,adag", "-m", "workers=4", "stop.updates=20000")
 

@@ -7,9 +7,8 @@ import distopt
 from distopt.cli import main
 from distopt.runs import checkpoints
 from tests.compat.snapshots import date_back
-from tests.marks import repetition
 
-pytestmark = pytest.mark.vectorized
+pytestmark = [pytest.mark.slow, pytest.mark.vectorized]
 
 TASK = "launcher=sim cluster=heterogeneous model=booth dataset=none local=sgd local.learning_rate=0.001 workers=6"
 TASK += " steps=60 optimizer.window=3 budget=per_worker evaluate.points=2 checkpoint.every=7"
@@ -21,7 +20,7 @@ def count_steps(run):
     return run.commits.groupby("worker")["steps"].sum().tolist()
 
 
-@pytest.mark.parametrize("width", [1, repetition(8)])
+@pytest.mark.parametrize("width", [1, 8])
 @pytest.mark.parametrize(
     "overrides",
     [
@@ -29,14 +28,14 @@ def count_steps(run):
         "optimizer=ssp optimizer.bound=1",
         "optimizer=ringmaster optimizer.threshold=2",
         f"optimizer=averaging {CRASHES} launcher.on_worker_loss=continue",
-        repetition(f"optimizer=fedavg clients.share=0.5 {CRASHES} launcher.on_worker_loss=continue"),
-        repetition(f"optimizer=scaffold cluster.failures.trace={ABSENCES}"),
-        repetition("optimizer=diloco quorum.size=4"),
-        repetition(f"optimizer=downpour {CRASHES}"),
-        repetition(f"optimizer=dpsgd {CRASHES}"),
-        repetition("optimizer=adpsgd"),
-        repetition("optimizer=hierarchical cluster.network.group_size=2"),
-        repetition("optimizer=halos cluster.network.group_size=2"),
+        f"optimizer=fedavg clients.share=0.5 {CRASHES} launcher.on_worker_loss=continue",
+        f"optimizer=scaffold cluster.failures.trace={ABSENCES}",
+        "optimizer=diloco quorum.size=4",
+        f"optimizer=downpour {CRASHES}",
+        f"optimizer=dpsgd {CRASHES}",
+        "optimizer=adpsgd",
+        "optimizer=hierarchical cluster.network.group_size=2",
+        "optimizer=halos cluster.network.group_size=2",
     ],
 )
 def test_every_worker_takes_the_rest_of_its_steps(tmp_path, monkeypatch, overrides, width):

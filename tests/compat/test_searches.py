@@ -43,6 +43,7 @@ def test_a_tuning_opens_with_its_stored_result(stored):
     assert (row["configuration"], row["final"]) == ("agn", pd.read_csv("tuning/table.csv")["final"].item())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stored", ["0.2", "0.10"], indirect=True)
 def test_a_repeated_tuning_searches_anew_says_so_once_and_keeps_the_old_runs(stored, capsys):
     runs = {path: content for path, content in read_files(stored).items() if path.parent.name != "tuning"}
@@ -56,6 +57,7 @@ def test_a_repeated_tuning_searches_anew_says_so_once_and_keeps_the_old_runs(sto
     assert "release" not in capsys.readouterr().out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stored", ["0.10"], indirect=True)
 def test_a_contender_that_is_added_to_an_old_tuning_joins_its_table_with_a_caveat(stored, capsys):
     (old,) = record.read(stored / "tuning")
@@ -71,6 +73,7 @@ def test_a_contender_that_is_added_to_an_old_tuning_joins_its_table_with_a_cavea
     assert "searching anew" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("stored", "told"),
     [("0.2", "among 2 tuned optimizers"), ("0.10", "optimizer=agn optimizer.window=1")],
@@ -81,6 +84,7 @@ def test_a_study_still_gives_advice(stored, capsys, told):
     assert told in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_any_code_keeps_a_workload_that_0_11_finished(tmp_path):
     workloads = {
         "booth": f"launcher=sim model=booth dataset=none workers=2 steps=10 target=9 epochs=40 {FORMER_DEFAULTS}"
@@ -93,6 +97,7 @@ def test_any_code_keeps_a_workload_that_0_11_finished(tmp_path):
     assert "the code has changed" in describe_change(stored_by_0_11, marks, any_code=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stored", ["0.10"], indirect=True)
 @pytest.mark.parametrize(
     ("kind", "command"), [("tuning", TUNE), ("study", "tune study.yaml"), ("study", "advise --study study")]

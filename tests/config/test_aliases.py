@@ -29,6 +29,7 @@ def test_an_alias_gives_the_same_configuration():
     assert compose("optimizer=LocalSGD") == combine(["optimizer=local_sgd"])[0].config == compose("optimizer=averaging")
 
 
+@pytest.mark.slow
 def test_a_file_of_the_user_takes_precedence(tmp_path):
     (tmp_path / "optimizer").mkdir()
     (tmp_path / "optimizer" / "fedsgd.yaml").write_text("name: mine:fedsgd\nwindow: 3\n")

@@ -29,6 +29,7 @@ def folder(tmp_path: Path) -> str:
     return str(tmp_path)
 
 
+@pytest.mark.slow
 def test_each_combination_is_composed_as_if_it_were_alone() -> None:
     given = [
         "optimizer=easgd,agn",
@@ -54,6 +55,7 @@ def test_the_words_of_a_combination_have_one_value_each() -> None:
     assert [run.words for run in found] == words
 
 
+@pytest.mark.slow
 def test_seeds_are_combinations_too() -> None:
     found = combine(["optimizer=agn,adag", "seeds=[4,7]"])
     assert [(run.config.optimizer.name, run.config.seed) for run in found] == [
@@ -64,6 +66,7 @@ def test_seeds_are_combinations_too() -> None:
     assert [run.config.seed for run in combine(["seeds=[3]"])] == [3]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "expected"),
     [
@@ -82,12 +85,14 @@ def test_a_setting_goes_to_the_methods_that_have_it(overrides: str, expected: li
     assert all(run.config == compose(run.words) for run in runs)
 
 
+@pytest.mark.slow
 def test_a_method_without_a_swept_setting_keeps_its_other_values_and_seeds(folder: str) -> None:
     runs = combine(["experiment=mine", "optimizer.gamma=1,2", "optimizer.window=3,5"], folder)
     agn = [(run.config.seed, run.config.optimizer.window) for run in runs if run.config.optimizer.name == "agn"]
     assert (agn, len(runs)) == ([(0, 3), (0, 5), (1, 3), (1, 5)], 12)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "problem"),
     [
@@ -112,6 +117,7 @@ def test_one_run_is_refused_a_setting_that_its_method_lacks() -> None:
         combine(["optimizer=agn", "optimizer.gamma=1"], multirun=False)
 
 
+@pytest.mark.slow
 def test_a_budget_takes_the_place_of_the_one_that_an_experiment_sets() -> None:
     assert compose(["experiment=language"]).tokens
     found = compose(["experiment=language", "epochs=2"])
@@ -120,6 +126,7 @@ def test_a_budget_takes_the_place_of_the_one_that_an_experiment_sets() -> None:
     assert (found.steps, found.tokens) == (7, None)
 
 
+@pytest.mark.slow
 def test_of_a_choice_that_is_made_twice_the_last_one_counts() -> None:
     assert compose(["local=sgd", "local=momentum", "local.momentum=0.5"]).local.momentum == 0.5
 
@@ -130,6 +137,7 @@ def test_several_values_need_a_sweep() -> None:
     assert len(combine(["seed=0,1", "hydra.mode=MULTIRUN"], multirun=False)) == 2
 
 
+@pytest.mark.slow
 def test_an_experiment_says_what_is_swept_and_the_command_line_goes_first(folder: str) -> None:
     found = combine(["experiment=mine", "seed=5,6,7"], folder)
     assert [run.config.seed for run in found] == [5, 6, 7] * 2
@@ -137,6 +145,7 @@ def test_an_experiment_says_what_is_swept_and_the_command_line_goes_first(folder
     assert len(combine(["experiment=mine"], folder)) == 4
 
 
+@pytest.mark.slow
 def test_a_folder_of_ones_own_is_checked_as_the_packaged_files_are(folder: str) -> None:
     with pytest.raises(ConfigError, match=r"minee: no such choice; did you mean mine\?"):
         combine(["experiment=minee"], folder)
@@ -176,6 +185,7 @@ def test_seeds_of_one_run_cannot_share_its_name() -> None:
         combine(["name=mine", "seeds=[0,1]"], multirun=False)
 
 
+@pytest.mark.slow
 def test_each_value_may_be_below_the_home_folder(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", "/home/me")
     runs = combine(["dataset=csv", "dataset.file=~/a.csv,/b.csv,~/c.csv"])

@@ -37,6 +37,7 @@ def problems_of(*overrides: str) -> list[str]:
     return caught.value.problems
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("group", "name"), CHOICES)
 def test_every_file_in_conf_composes_and_is_explained(group: str, name: str) -> None:
     needed = ["optimizer=dpsgd"] if (group, name) in TOPOLOGIES else NEEDED.get(name, [])
@@ -129,6 +130,7 @@ def test_names_inside_a_sweep_are_looked_at() -> None:
     check_overrides(["optimizer=adag,agn", "optimizer.window=1,2", "seed=range(3)"])
 
 
+@pytest.mark.slow
 def test_a_choice_for_a_place_within_another_group_is_looked_at_as_well() -> None:
     place = "compression@optimizer.encoder"
     chosen = compose(["optimizer=choco", f"{place}=topk", "optimizer.encoder.share=0.1"])
@@ -214,6 +216,7 @@ def test_a_group_that_is_missing_is_named(plain: dict[str, Any]) -> None:
             validate(DictConfig({key: value for key, value in plain.items() if key != group}))
 
 
+@pytest.mark.slow
 def test_all_mistakes_are_reported_together() -> None:
     overrides = ["epochs=-1", "batch_size=-1", "optimizer.gamma=-1", "cluster.step.seconds=0", "dataset.alpha=-1"]
     problems = problems_of(*overrides, "+foo=1")
@@ -239,6 +242,7 @@ def test_the_fingerprint_counts_what_decides_the_numbers(plain: dict[str, Any]) 
     assert len({mark, fingerprint(plain | {"seed": 1}), fingerprint(validate(compose(["optimizer.gamma=1"])))}) == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["cp1252", "utf-16", "utf-8-sig"])
 @pytest.mark.parametrize("file", ["conf/experiment/mine.yaml", "lab's [1], ${x}/experiment/mine.yml"])
 def test_a_file_in_the_config_dir_is_read_as_it_was_saved(tmp_path, encoding, file):

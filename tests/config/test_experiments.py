@@ -14,7 +14,6 @@ from distopt.config.overrides import base, parse
 from distopt.config.resolvers import first_found
 from distopt.errors import ConfigError
 from distopt.settings import flat
-from tests.marks import mark_repetitions, repetition
 
 EXPERIMENTS = choices("experiment")
 OFFLINE = [name for name in EXPERIMENTS if not name.startswith(("finetune", "pretrain"))]  # these have own tests
@@ -42,7 +41,8 @@ def test_there_are_the_experiments_that_the_documentation_names() -> None:
     assert sum(name.startswith("thesis/") for name in EXPERIMENTS) >= 13
 
 
-@pytest.mark.parametrize("name", mark_repetitions(OFFLINE, ["compare", "thesis/grid"]))
+@pytest.mark.slow
+@pytest.mark.parametrize("name", OFFLINE)
 def test_the_smallest_version_runs(name: str, tmp_path: Path) -> None:
     run = distopt.run([*smallest(name), f"output={tmp_path}"])
     assert run.finished
@@ -58,9 +58,8 @@ def test_every_experiment_says_what_it_answers_and_how_long_it_takes(name: str) 
     assert "?" in comments[1] or name == "thesis/setup"
 
 
-@pytest.mark.parametrize(
-    "name", ["bandwidth", repetition("stragglers"), repetition("thesis/grid"), repetition("thesis/learning_rate")]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["bandwidth", "stragglers", "thesis/grid", "thesis/learning_rate"])
 def test_what_an_experiment_sweeps_is_valid_at_both_ends(name: str) -> None:
     swept = combine([f"experiment={name}", "seed=0,1"])
     assert len(swept) >= 42
@@ -69,11 +68,13 @@ def test_what_an_experiment_sweeps_is_valid_at_both_ends(name: str) -> None:
     assert [swept[0].config.seed, swept[-1].config.seed] == [0, 1]
 
 
+@pytest.mark.slow
 def test_compare_takes_every_optimizer() -> None:
     swept = combine(["experiment=compare", "seed=0,1"])
     assert [c.config.optimizer.name for c in swept[::2]] == list(choices("optimizer"))
 
 
+@pytest.mark.slow
 def test_the_command_line_wins_over_what_an_experiment_sweeps() -> None:
     swept = combine(["experiment=grid", "workers=3", "optimizer=agn", "optimizer.window=5,7"])
     assert [(c.config.workers, c.config.optimizer.name, c.config.optimizer.window) for c in swept] == [
@@ -100,6 +101,7 @@ def test_an_experiment_of_experiments_begins_with_the_teachers() -> None:
     assert [c.config.seed for c in swept] == [0, 1] * 3
 
 
+@pytest.mark.slow
 def test_an_experiment_of_ones_own_must_say_that_it_is_about_everything(tmp_path: Path) -> None:
     (tmp_path / "experiment").mkdir()
     file = tmp_path / "experiment" / "mine.yaml"
@@ -125,6 +127,7 @@ def test_with_and_without_multirun_an_experiment_is_what_it_describes(name):
     assert {int(count) for count in re.findall(r"(\d+) runs", text)} <= {runs}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "fragments"), [("streaming", (4, 4, 0.5)), ("decoupled", (4, 4, 0)), ("fragments", (1, 15, 0))]
 )

@@ -5,6 +5,8 @@ import pytest
 from distopt.config import combine
 from distopt.errors import ConfigError
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("multirun", [False, True])
 @pytest.mark.parametrize("overrides", ["", "launcher=sim", "+launcher=sim", "seed=1"])

@@ -7,6 +7,8 @@ import pytest
 from distopt.cli import main
 from distopt.config import GROUPS, choices, compose
 
+pytestmark = pytest.mark.slow
+
 
 def write_choice(folder, name, text="mine: 1\n"):
     (folder / name).parent.mkdir(parents=True, exist_ok=True)

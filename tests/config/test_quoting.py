@@ -32,6 +32,7 @@ def test_paths_and_names_are_taken_as_they_are(key: str) -> None:
     assert [value(f"{key}={text}") for text in TEXTS] == TEXTS
 
 
+@pytest.mark.slow
 @given(text=st.text("aé1_.,=[](){}'\" \\&", max_size=8))
 def test_quoting_twice_changes_nothing_and_quoted_text_is_kept(text: str) -> None:
     once = literal(f"name={text}")
@@ -92,6 +93,7 @@ def test_the_files_that_exist_say_what_a_comma_means(tmp_path: Path, monkeypatch
         compose(["dataset=csv", "dataset.file=a.csv,b.csv"])
 
 
+@pytest.mark.slow
 def test_own_files_may_have_such_names(tmp_path: Path) -> None:
     folder = tmp_path / "Bob's (1)"
     (folder / "cluster").mkdir(parents=True)
@@ -107,6 +109,7 @@ def test_hydra_shows_them(capsys: pytest.CaptureFixture[str], monkeypatch: pytes
     assert (shown.name, shown.output) == ("1_0", "Q&A (é)")
 
 
+@pytest.mark.slow
 def test_ranges_count_in_decimals() -> None:
     assert swept("local.learning_rate=range(0.1,0.31,0.1)") == [0.1, 0.2, 0.3]
     assert swept("local.learning_rate=range(0.7,0.4,-0.1)") == [0.7, 0.6, 0.5]

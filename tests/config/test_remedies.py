@@ -38,6 +38,7 @@ def test_awkward_values_pass_a_shell_and_hydra():
     assert list(map(repr, found)) == list(map(repr, values))
 
 
+@pytest.mark.slow
 def test_awkward_names_reach_the_configuration():
     names = [name for name in AWKWARD if name]
     remedies = [spell_remedy("dataset.categorical", names), spell_remedy("dataset.file", Path("Bob's, ${1}.csv"))]
@@ -46,6 +47,7 @@ def test_awkward_names_reach_the_configuration():
     assert dataset.file == "Bob's, ${1}.csv"
 
 
+@pytest.mark.slow
 @given(text=st.text("ae10_.-:*,[{}'\" \\$", max_size=7))
 def test_any_text_stays_that_text(text):
     words = shlex.split(f"{spell_remedy('key', text)} {spell_remedy('key', [text, text])}")
@@ -78,6 +80,7 @@ def follow(message: object, start: str) -> list[str]:
     return paste(str(message).rpartition(start)[2].replace(":NAME", ":second"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("group", ["model", "optimizer", "dataset"])
 def test_the_remedy_for_a_file_of_several_functions_can_be_pasted(tmp_path, group):
     (file := tmp_path / FOLDER / "mine.py").parent.mkdir()
@@ -88,6 +91,7 @@ def test_the_remedy_for_a_file_of_several_functions_can_be_pasted(tmp_path, grou
     assert config[group]["factory" if group == "dataset" else "name"] == f"{file}:second"
 
 
+@pytest.mark.slow
 def test_the_command_for_a_calibrated_cluster_can_be_pasted(tmp_path):
     told = files.write(
         tmp_path / FOLDER / "cluster" / "our lab.yaml",

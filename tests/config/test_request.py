@@ -18,6 +18,8 @@ from distopt.search.tune import build_workloads, plan_study
 from distopt.settings import flat
 from distopt.training import building
 
+pytestmark = pytest.mark.slow
+
 VALUES = {"optimizer.window": 3, "local.learning_rate": 0.0123, "workers": 2, "model.width": 5, "epochs": 2}
 PLAIN = str(Overrides(VALUES))
 FILES = "launcher=sim model=./net.py:Net dataset.file=rows.csv local=sgd"

@@ -26,6 +26,7 @@ def test_every_setting_of_a_cluster_and_of_a_data_set_has_a_field_with_its_check
     assert [key for key in keys if key not in SETTINGS or not SETTINGS[key].check] == []
 
 
+@pytest.mark.slow
 def test_every_field_is_a_packaged_setting_or_a_group():
     keys = {key for group in GROUPS for name in descriptions(group) for key in keys_of(group, name)}
     open_groups = "hydra", "dataset.arguments"  # which have no packaged keys
@@ -40,6 +41,7 @@ def test_a_run_without_a_later_setting_gets_it_and_keeps_its_fingerprint(key):
     assert fingerprint(stored) == fingerprint(now)
 
 
+@pytest.mark.slow
 def test_settings_that_change_a_metric_make_rows_and_others_repetitions(tmp_path):
     words = f"launcher=sim model=booth dataset=none steps=20 evaluate.average=ema output={tmp_path}"
     for more in ("evaluate.decay=0.5", "evaluate.decay=0.9", "evaluate.decay=0.9 evaluate.points=2"):

@@ -25,6 +25,7 @@ MODELS = [
 EXCHANGES = ["", "cluster.network.collective=ring", "cluster.server.count=2", "cluster.server.colocated=true"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("model", [*MODELS, *(f"cluster={name}" for name in descriptions("cluster"))])
 def test_a_cluster_model_selects_the_simulator(model):
     assert compose([model, "launcher.width=1"]) == compose(["launcher=sim", model, "launcher.width=1"])
@@ -52,6 +53,7 @@ def test_all_runs_of_a_sweep_get_the_same_launcher(sweep):
     assert [run.config.launcher.name for run in combine([sweep])] == ["sim", "sim"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("content", "launcher"),
     [
@@ -67,6 +69,7 @@ def test_a_file_selects_it_unless_it_asks_for_ray(content, launcher, tmp_path):
     assert compose(["experiment=mine"], str(tmp_path)).launcher.name == launcher
 
 
+@pytest.mark.slow
 def test_a_stored_real_run_that_ignored_one_resumes_and_is_repeated_without_it(tmp_path):
     stored = validate(compose(["launcher=ray", "cluster=wan", "cluster.step.seconds=0.01", "workers=2"]))
     launch.check(build({**stored, "resume": str(tmp_path)}))

@@ -46,6 +46,7 @@ def test_sweeps_and_search_spaces_get_the_values(sweep):
     assert space(Overrides({"workers": sweep}), compose())["workers"].values == ("1", "4", "7")
 
 
+@pytest.mark.slow
 def test_the_sweep_of_an_experiment_gets_them(tmp_path):
     (tmp_path / "experiment").mkdir()
     text = "# @package _global_\nhydra: {sweeper: {params: {seed: 'sort(range(7,0,-3))'}}}"

@@ -39,6 +39,7 @@ def test_every_file_declares_a_space_around_its_defaults(path: Path) -> None:
         assert dimension.low == {"window": 1, "momentum": 0}.get(key, dimension.low), key
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("own", "expected"),
     [
@@ -54,6 +55,7 @@ def test_a_file_inherits_spaces_and_its_runs_do_not_have_them(tmp_path, own, exp
     assert compose_unchecked(["optimizer=mine"], str(tmp_path)) == compose_unchecked(["optimizer=adag"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("own", "told"),
     [
@@ -79,6 +81,7 @@ def test_a_configuration_from_an_applications_own_hydra_may_have_spaces():
     assert validate(config) == validate(compose_unchecked([]))
 
 
+@pytest.mark.slow
 def test_a_second_inner_optimizer_is_searched_unless_the_user_chose_one():
     (fedopt,) = build_contenders(Overrides.parse(["optimizer=fedopt"]))
     assert (fedopt.config().local.name, fedopt.space["local.learning_rate"].high) == ("sgd", 1)
@@ -90,6 +93,7 @@ def test_a_second_inner_optimizer_is_searched_unless_the_user_chose_one():
         assert build_contenders(Overrides.parse(["optimizer=fedopt", word]))[0].variants == ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("group", METHOD)
 def test_the_ends_of_every_space_are_valid(group: str) -> None:
     for name in choices(group):
@@ -116,6 +120,7 @@ def test_ranges_hold_what_the_setting_can_be() -> None:
         space(Overrides.parse(["rate=tag(log,interval(0,1))"]), config)
 
 
+@pytest.mark.slow
 def test_values_are_short_and_stay_in_their_range() -> None:
     assert Range(1e-4, 1e-1, log=True).word(0.0123456) == "0.0123"
     assert Range(0.9, 0.9999).ends == ("0.9", "0.9999")

@@ -48,6 +48,7 @@ def list_problems(overrides):
     return []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("group", ["optimizer", "compression", "fold", "attack", "topology"])
 def test_no_packaged_factory_refuses_the_float_of_an_integer_that_it_takes(group):
     method = {"optimizer": [], "topology": ["optimizer=dpsgd"]}.get(group, ["optimizer=diloco"])

@@ -92,6 +92,7 @@ AMBIGUOUS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", AMBIGUOUS)
 def test_each_remedy_of_a_refusal_gives_its_reading(name):
     content, words, measure, expected = AMBIGUOUS[name]
@@ -145,6 +146,7 @@ def test_a_table_with_one_reading_is_not_refused(name):
     assert read(content, *words).shape == (features,)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reader", ["npz", "svmlight"])
 def test_counts_are_refused_in_other_formats_too(reader):
     np.savez("t.npz", train_x=np.ones((ROWS, 2)), train_y=(counts := RNG.poisson(90, ROWS)))
@@ -155,6 +157,7 @@ def test_counts_are_refused_in_other_formats_too(reader):
     assert loaded(given).classes == len(set(counts))
 
 
+@pytest.mark.slow
 def test_classes_by_default_and_by_choice_are_one_problem():
     read(PLAIN)
     default, chosen, other = (configure(f"dataset.kind={kind}") for kind in ("null", "classes", "numbers"))
@@ -162,6 +165,7 @@ def test_classes_by_default_and_by_choice_are_one_problem():
     assert identify({}, {}) == identify({"dataset.kind": "classes"}, {}) != identify({"dataset.kind": "numbers"}, {})
 
 
+@pytest.mark.slow
 def test_a_validation_file_with_some_known_categories_only_warns():
     SEXES.replace({"male": "M"}).to_csv("other.csv", index=False)
     (warning,) = read(SEXES, "dataset.validation_file=other.csv").warnings

@@ -55,6 +55,7 @@ def test_databases_that_contradict_themselves(
     assert len(str(error.value).splitlines()) == 1
 
 
+@pytest.mark.slow
 def test_other_databases_and_bombs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     written(tmp_path, [*map(record, NOVELS[:2])])
     with pytest.raises(DataError, match=r"Rdata.rdx lists 2 records, expected 6 novels"):
@@ -94,6 +95,7 @@ def test_the_downloaded_archive_has_the_same_text(tmp_path: Path, monkeypatch: p
         load("austen", root=str(mirror), **SETTINGS)
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not austen.pick(DEBIAN), reason="Debian's package r-cran-janeaustenr is not installed")
 def test_the_novels_as_debian_ships_them() -> None:
     settings: dict[str, Any] = {"context": 64, "validation_fraction": 0.1}

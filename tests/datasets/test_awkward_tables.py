@@ -31,6 +31,7 @@ def load(table, header=True, **settings):
     return datasets.load({"name": "csv", "file": "table.csv", **settings})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("columns", [slice(None), slice(1, None)], ids=["identifiers", "only words"])
 @pytest.mark.parametrize(
     "subheaders",

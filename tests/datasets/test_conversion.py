@@ -63,6 +63,7 @@ def converted(monkeypatch: pytest.MonkeyPatch, name: str, columns: int = 10, **s
         return load(name, **settings)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "settings",
     [
@@ -97,6 +98,7 @@ def test_it_is_the_same_as_in_memory(
     assert np.array_equal(pickle.loads(pickle.dumps(there.train[0]))[rows], here.train[0][rows])
 
 
+@pytest.mark.slow
 def test_it_is_converted_once_and_anew_when_something_changes(
     tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -122,6 +124,7 @@ def test_it_is_converted_once_and_anew_when_something_changes(
         made()
 
 
+@pytest.mark.slow
 def test_several_processes_may_convert_it_at_once(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file, write = save(table(), tmp_path / "t.csv"), conversion._write
     monkeypatch.setattr(conversion, "SHARE", 0)
@@ -138,6 +141,7 @@ def test_several_processes_may_convert_it_at_once(tmp_path: Path, cache: Path, m
     assert len(list(cache.iterdir())) == 1
 
 
+@pytest.mark.slow
 def test_a_run_trains_on_it_as_in_memory(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = save(table(200).assign(label=lambda frame: frame["price"] > 100), tmp_path / "t.parquet")
     overrides = ["launcher=sim", "model=logistic", "dataset=parquet", f"dataset.file={file}", "workers=2", "epochs=9"]
@@ -176,6 +180,7 @@ def test_a_bad_late_row_of_csv(
     assert not list(cache.glob("*"))
 
 
+@pytest.mark.slow
 def test_bad_late_rows_of_parquet(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     frame = table()
     frame.loc[64, "wide"] = np.inf
@@ -192,6 +197,7 @@ def test_bad_late_rows_of_parquet(tmp_path: Path, cache: Path, monkeypatch: pyte
     assert not list(cache.glob("*"))
 
 
+@pytest.mark.slow
 def test_the_head_is_refused_as_in_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = save(table(), tmp_path / "t.csv")
     (tmp_path / "empty.csv").write_text("a,label\n")
@@ -211,6 +217,7 @@ def test_the_head_is_refused_as_in_memory(tmp_path: Path, monkeypatch: pytest.Mo
         assert said[0] == said[1]
 
 
+@pytest.mark.slow
 def test_what_would_fill_the_memory_is_converted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     text = table(2000).to_csv(index=False).encode()
     (tmp_path / "t.csv").write_bytes(text)
@@ -226,6 +233,7 @@ def test_what_would_fill_the_memory_is_converted(tmp_path: Path, monkeypatch: py
             assert found.size == 1600
 
 
+@pytest.mark.slow
 def test_a_row_that_does_not_fit_and_a_full_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = tmp_path / "t.csv.gz"
     file.write_bytes(gzip.compress(b"a,label\n1,x\n2," + b"y" * 15_000_000))
@@ -241,6 +249,7 @@ def test_a_row_that_does_not_fit_and_a_full_disk(tmp_path: Path, monkeypatch: py
     converted(monkeypatch, "csv", file=file)
 
 
+@pytest.mark.slow
 def test_dictionaries_and_decimals_of_parquet(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     texts = pa.array([f"class {i * i % 7}" for i in range(ROWS)]).dictionary_encode()
     decimals = pa.array([i / 4 for i in range(ROWS)]).cast(pa.decimal128(9, 2))

@@ -87,6 +87,7 @@ def test_every_reader_of_files_is_tried():
     assert {reader for reader, _ in FILES} == {name for name in LOADERS if "file" in packaged(f"dataset/{name}")}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", ["driver", "node"], ids=["same path", "own home"])
 @pytest.mark.parametrize(("reader", "file"), FILES)
 def test_a_copy_gives_the_same_samples(monkeypatch, project, reader, file, place):
@@ -124,6 +125,7 @@ def test_a_different_or_missing_copy_is_refused(monkeypatch, project):
         localize_samples(data)
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 def test_workers_train_on_their_copy(monkeypatch, project, tmp_path):
     overrides = "dataset.file=arrays.npz model=logistic optimizer=synchronous workers=2 steps=3 batch_size=4"

@@ -98,6 +98,7 @@ def clean(tmp_path):
     return load("csv", file=str(tmp_path / "clean.csv"), standardize=False)
 
 
+@pytest.mark.slow
 @settings(max_examples=120, derandomize=True, deadline=None, suppress_health_check=list(HealthCheck), database=None)
 @given(how=DIALECTS)
 def test_every_dialect_gives_the_same_samples(clean, tmp_path_factory, how):
@@ -108,6 +109,7 @@ def test_every_dialect_gives_the_same_samples(clean, tmp_path_factory, how):
     assert_same(load("csv", file=str(file), standardize=False, **detected), clean)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["parquet", "feather", "jsonl", "json", "shards", "pattern", "large"])
 def test_every_format_is_recognized_by_its_content(clean, tmp_path, monkeypatch, form):
     file = tmp_path / "birds.csv"
@@ -215,6 +217,7 @@ def test_held_out_samples_have_the_keys_of_their_clients(tmp_path):
     assert np.bincount([*found.keys, *found.validation_keys]).tolist() == TABLE.groupby("port").size().tolist()
 
 
+@pytest.mark.slow
 def test_a_model_predicts_from_the_tables_own_columns(tmp_path):
     table = TABLE.assign(label=np.where(TABLE["port"] == "Hull", "north", "south"))
     table.to_csv(file := tmp_path / "t.csv", sep=";", decimal=",", index=False)

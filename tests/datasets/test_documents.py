@@ -91,6 +91,7 @@ def test_they_are_encoded_once_and_anew_when_the_file_changes(
     assert len(list(cache.iterdir())) == 2
 
 
+@pytest.mark.slow
 def test_two_at_once_make_one_file(tmp_path: Path, cache: Path) -> None:
     file = written(tmp_path, "parquet", TEXTS * 300)
     with ThreadPoolExecutor(4) as pool:
@@ -99,6 +100,7 @@ def test_two_at_once_make_one_file(tmp_path: Path, cache: Path) -> None:
     assert len({digest.of_arrays(blocks(each)) for each in found}) == 1
 
 
+@pytest.mark.slow
 def test_a_model_learns_documents_in_both_engines_and_is_repeated(tmp_path: Path) -> None:
     file = written(tmp_path, "parquet", [f"{i % 7} owls and {i % 5} cats" for i in range(200)])
     overrides = ["model=gpt", "model.width=16", "model.heads=2", "model.layers=1", "dataset=parquet", "batch_size=4"]
@@ -166,6 +168,7 @@ def test_a_kilobyte_of_parquet_that_unpacks_to_gigabytes_is_refused(tmp_path: Pa
         load("parquet", file=file, **SETTINGS)
 
 
+@pytest.mark.slow
 def test_a_table_in_a_saved_folder_is_that_of_the_same_parquet(tmp_path: Path) -> None:
     frame = table()
     folder = saved(tmp_path / "t", pa.Table.from_pandas(frame, preserve_index=False), 3)

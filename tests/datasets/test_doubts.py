@@ -73,6 +73,7 @@ def test_the_setting_that_a_warning_names_ends_it(told, settings):
     assert read(DOUBTFUL[told][0], **settings).warnings == ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["iris", "wine", "breast_cancer", "digits", "diabetes"])
 def test_ordinary_tables_are_quiet(name):
     table, settings = getattr(bundled, f"load_{name}")(as_frame=True).frame, NUMBERS if name == "diabetes" else {}
@@ -81,6 +82,7 @@ def test_ordinary_tables_are_quiet(name):
     np.testing.assert_array_equal(named.train[0], bare.train[0])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "told"),
     [
@@ -96,6 +98,7 @@ def test_a_validation_file_that_is_written_otherwise_warns(change, told):
     assert re.search(told, warning)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("files", [("data", "copy"), ("part*", "copy")])
 def test_a_copy_of_the_training_file_warns(files):
     for name, table in {
@@ -118,6 +121,7 @@ def test_a_header_may_have_numbers(names):
     np.testing.assert_array_equal(data.train[0], read(PLAIN).train[0])
 
 
+@pytest.mark.slow
 def test_a_header_of_categories_beside_row_numbers_is_found_unless_the_resumed_run_found_none():
     assert read(WORDS.to_csv(), label=3).classes == 3
     plain = config.validate(config.compose(["dataset=csv", "dataset.file=data", "dataset.label=3"]))
@@ -158,6 +162,7 @@ def test_forms_of_svmlight(start, comma):
     np.testing.assert_equal(found.train, same.train)
 
 
+@pytest.mark.slow
 def test_the_work_on_names_is_linear_in_the_columns(monkeypatch):
     table, calls = pd.DataFrame(np.eye(10, 300)).add_prefix("g").assign(label=[0, 1] * 5), []
     table.rename(columns=str.upper).to_csv("other.csv", index=False)

@@ -66,6 +66,7 @@ def loaded(made, *words):
     return datasets.load(config(*words, factory="held")["dataset"])
 
 
+@pytest.mark.slow
 def test_types_axes_and_nesting_stay():
     views = [np.ones((3, 2, 4), np.uint8), np.ones(2)]
     samples = [{"views": views, "ids": [i, 7], "on": np.array([True]), "text": "a"} for i in range(5)]
@@ -88,6 +89,7 @@ def test_sequences_are_padded_to_the_longest_of_both_sets():
     assert "No field is a mask" in loaded([([5] * n, n % 2) for n in range(1, 11)]).warnings[0]
 
 
+@pytest.mark.slow
 def test_labels_are_not_renumbered():
     samples = [{"label": 2 + 3 * (i % 2), "img": np.ones((2, 2)), "id": i} for i in range(20)]
     data = loaded(samples)
@@ -149,6 +151,7 @@ def stream(experiment, worker=0, first=0):
     return np.concatenate(found)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("noise", ["numpy", "python", "attribute", "global"])
 def test_augmentation_depends_only_on_seed_worker_and_step(noise):
     def made(*words):
@@ -167,6 +170,7 @@ def test_augmentation_depends_only_on_seed_worker_and_step(noise):
     )
 
 
+@pytest.mark.slow
 def test_what_counts_as_augmentation():
     assert loaded(Noisy("rare")).augmented
     assert loaded(Noisy(), "dataset.kind=classes").augmented
@@ -197,6 +201,7 @@ def test_large_data_are_read_on_demand(monkeypatch):
         whole(pickle.loads(pickle.dumps(data)).train)
 
 
+@pytest.mark.slow
 def test_an_augmented_run_is_replayed_and_resumed_exactly(tmp_path):
     words = f"output={tmp_path}", "steps=120"
     run = distopt.run(config(*words, "launcher.width=1", "checkpoint.every=20"))
@@ -207,6 +212,7 @@ def test_an_augmented_run_is_replayed_and_resumed_exactly(tmp_path):
     np.testing.assert_equal(resumed.params, expected)
 
 
+@pytest.mark.slow
 def test_an_edit_of_any_augmented_sample_changes_the_hash():
     class Edited(Noisy):
         def __getitem__(self, i):

@@ -121,6 +121,7 @@ def test_ratings_as_they_are_published(content):
     assert suiting("ratings.dat") == ("ratings", "factorisation")
 
 
+@pytest.mark.slow
 def test_one_long_sparse_row_does_not_multiply_the_memory():
     write("t.svm", "1 1:1\n0 2:1\n" * 500 + "1 " + " ".join(f"{i}:2" for i in range(1, 20_000)))
     found = load("svmlight", file="t.svm")
@@ -129,6 +130,7 @@ def test_one_long_sparse_row_does_not_multiply_the_memory():
     assert (value.sum(), np.count_nonzero(index < 19_999)) == (1000 + 2 * 19_999, 1000 + 19_999)
 
 
+@pytest.mark.slow
 def test_a_run_on_such_rows_has_the_numbers_of_padded_ones(monkeypatch):
     write("t.svm", "1 1:1\n0 2:1\n" * 30 + "1 " + " ".join(f"{i}:2" for i in range(1, 200)))
     words = "dataset.file=t.svm model=logistic launcher=sim workers=2 epochs=2 evaluate.points=1 dataset.resident=false"
@@ -137,6 +139,7 @@ def test_a_run_on_such_rows_has_the_numbers_of_padded_ones(monkeypatch):
     assert distopt.run(words).evals["loss"].tolist() == padded
 
 
+@pytest.mark.slow
 def test_a_file_alone_picks_its_reader():
     np.savez("arrays.npz", train_x=np.zeros((2, 2)))
     np.arange(300, dtype=np.uint16).tofile("ids")
@@ -195,6 +198,7 @@ def list_warnings(overrides):
     return datasets.load(config.validate(compose(overrides))["dataset"]).warnings
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("file", "reader"), [("genes", "text"), ("raw", "tokens"), ("pixels.npy", "tokens")])
 def test_a_language_model_as_the_last_resort_warns_until_it_is_confirmed(file, reader):
     write("genes", ">gene\nGATTACA\n" * 200)

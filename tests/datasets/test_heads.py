@@ -52,6 +52,7 @@ def test_columns_of_labels_are_reordered():
     assert found.train[1].argmax(axis=1).tolist() == [2, 0, 1]
 
 
+@pytest.mark.slow
 def test_a_teacher_with_another_order_of_classes_teaches_them_by_name(tmp_path):
     y = np.arange(60) % 3
     np.savez(tmp_path / "mine.npz", train_x=np.eye(3)[y], train_y=np.array(LEVELS)[y])

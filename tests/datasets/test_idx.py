@@ -197,6 +197,7 @@ def test_addresses_are_encrypted_and_checksums_complete() -> None:
         assert all(len(bytes.fromhex(digest)) == 32 for digest in source.files.values())
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(
     not idx.pick("fashion_mnist", DEBIAN), reason="Debian's package dataset-fashion-mnist is not installed"
 )

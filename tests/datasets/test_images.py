@@ -52,6 +52,7 @@ def test_images_are_upright_and_deep_ones_are_scaled():
     np.testing.assert_allclose(x, [gray[..., None] / 255] * 2, atol=1e-7)
 
 
+@pytest.mark.slow
 def test_a_folder_is_recognized_learnt_and_predicted():
     paths = pictured("all")
     run = distopt.run("dataset.file=all model=logistic launcher=sim workers=1 steps=40 evaluate.points=1")
@@ -67,6 +68,7 @@ def test_images_and_their_classes_identify_a_folder():
     assert digest.of_file("copy") != digest.of_file("all")
 
 
+@pytest.mark.slow
 def test_what_cannot_be_read_is_named():
     path = pictured("all")[3]
     with pytest.raises(DataError, match="has no images by class; put"):
@@ -92,6 +94,7 @@ def write_images(folder, arrays):
     return paths
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("dtype", "black", "step"), [("<u2", 1000, 2), (">u2", 0, 16), ("i4", -900, 400), ("f4", -1, 0.01)]
 )
@@ -121,6 +124,7 @@ def test_held_out_images_do_not_set_the_range():
     assert load("images", file="all").encoding.pixel_range.tolist() == [1000, 1510]
 
 
+@pytest.mark.slow
 def test_trained_models_and_stored_runs_keep_their_scaling():
     write_images("first", SCANS)
     for split in ("train", "val"):
@@ -238,6 +242,7 @@ def test_groups_within_classes_and_a_test_set_are_ordinary():
     assert "leaves out empty" in datasets.load(SPLITS).warnings[0]
 
 
+@pytest.mark.slow
 def test_a_run_predicts_with_its_range():
     paths = write_images("all", SCANS)
     run = distopt.run("dataset.file=all model=logistic launcher=sim workers=1 steps=10 evaluate.points=1")

@@ -61,6 +61,7 @@ SUMMARIES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_anywhere")
 @pytest.mark.parametrize("listed", SUMMARIES)
 def test_summaries_are_no_samples(listed):
@@ -110,6 +111,7 @@ LEAKS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_anywhere")
 @pytest.mark.parametrize("listed", LEAKS)
 def test_row_numbers_and_copies_of_the_label_are_no_features(listed, monkeypatch):
@@ -153,6 +155,7 @@ def test_an_agreement_that_may_be_chance_is_no_copy():
     assert read(SORTED.assign(other=CODES).iloc[94:106]).shape == (3,)
 
 
+@pytest.mark.slow
 def test_a_tuning_lists_what_it_leaves_out(capsys):
     SORTED.assign(code=CODES).to_csv("t.csv", index=False)
     words = "launcher=sim model=logistic dataset.file=t.csv workers=1 steps=2 trials=1 seeds=1 final_seeds=2"

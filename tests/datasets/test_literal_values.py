@@ -133,6 +133,7 @@ def test_codes_stay_apart_and_slips_are_merged_and_listed(cells, categories):
     assert len(load("t.csv", validation_file="t.csv", categorical=["kind"]).encoding.categories) == len(set(cells))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("values", [["AA", "Aa", "aa"], ["NA", "EU", "none"]], ids=" ".join)
 def test_predictions_exports_and_later_runs_know_the_values(values):
     table = make_table(values)
@@ -154,6 +155,7 @@ def test_predictions_exports_and_later_runs_know_the_values(values):
         np.testing.assert_allclose(seen[0], expected, atol=1e-6)
 
 
+@pytest.mark.slow
 def test_a_run_of_an_earlier_release_keeps_its_classes_rows_and_columns():
     table = make_table(["hid", "hId", "had", "NA"]).assign(entry=range(ROWS), size=SIZE + 9)
     total = {"kind": "Total", "size": table["size"].sum(), "label": "had", "entry": ROWS}

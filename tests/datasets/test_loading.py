@@ -74,6 +74,7 @@ def test_none_loads_nothing() -> None:
     assert datasets.load({"name": "none"}) is None
 
 
+@pytest.mark.slow
 def test_digits_are_those_of_scikit_learn() -> None:
     loaded = datasets.load({"name": "digits"})
     assert loaded is not None

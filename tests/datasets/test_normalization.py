@@ -40,6 +40,7 @@ def test_both_parts_and_new_samples_are_normalized_by_channel(setting, mean, std
     np.testing.assert_allclose(dense(IMAGES[20:] * 255, data.encoding, data.shape), data.validation[0], atol=1e-5)
 
 
+@pytest.mark.slow
 def test_grey_images_have_one_channel():
     plain = load("false").train[0]
     np.testing.assert_allclose(load("true").train[0], (plain - plain.mean()) / plain.std(), atol=1e-5)
@@ -70,6 +71,7 @@ def test_a_trained_model_brings_its_normalization():
         assert "only one of the two runs normalizes" in normalize_images(COLOUR, setting, other).warnings[0]
 
 
+@pytest.mark.slow
 def test_a_run_predicts_from_raw_pixels_and_is_fine_tuned(tmp_path):
     common = f"launcher=sim model=logistic optimizer=sequential workers=1 evaluate.points=1 output={tmp_path}"
     run = distopt.run(f"{common} epochs=3 local.learning_rate=0.01 dataset.normalize=[2,0.5]")

@@ -29,6 +29,7 @@ def test_a_table_of_prices(tmp_path: Path, name: str) -> None:
     assert "160 samples to train on, 40 to validate on" in found.told[-1]
 
 
+@pytest.mark.slow
 def test_validation_numbers_are_scaled_as_the_training_ones(tmp_path: Path) -> None:
     train, validation = save(FRAME, tmp_path / "t.csv"), save(FRAME.assign(price=PRICE + 1000), tmp_path / "v.csv")
     found = load("csv", file=train, validation_file=validation, label="price", kind="numbers")
@@ -55,6 +56,7 @@ def test_columns_that_are_no_numbers_to_predict(tmp_path: Path, column: list[Any
         load("csv", file=save(FRAME.assign(price=column), tmp_path / "t.csv"), label="price", kind="numbers")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("optimizer", ["agn", "easgd", "ensemble"])
 def test_regression_is_learnt_compared_and_repeated(tmp_path: Path, optimizer: str) -> None:
     """The prices are linear in three features but for noise of 1 % of their spread."""
@@ -75,6 +77,7 @@ def test_regression_is_learnt_compared_and_repeated(tmp_path: Path, optimizer: s
     assert best["final"].tolist() == [last["r2"]]
 
 
+@pytest.mark.slow
 def test_models_and_shards_that_need_classes_are_refused(tmp_path: Path) -> None:
     file = save(FRAME, tmp_path / "t.csv")
     data = ["launcher=sim", "dataset=csv", f"dataset.file={file}", "dataset.label=price", "dataset.kind=numbers"]

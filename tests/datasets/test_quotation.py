@@ -115,6 +115,7 @@ def test_texts_with_line_breaks_are_no_rows(texts, sep):
     pd.testing.assert_frame_equal(read(table.to_csv(index=False, sep=sep)).table, table)
 
 
+@pytest.mark.slow
 @given(
     texts=st.lists(st.text('ab ,\t"\n', max_size=8), min_size=1, max_size=5),
     sep=st.sampled_from(",\t"),

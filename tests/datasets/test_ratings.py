@@ -11,7 +11,6 @@ import distopt
 from distopt import models
 from distopt.errors import ConfigError, DataError
 from tests.datasets.tables import load
-from tests.marks import repetition
 
 RNG = np.random.default_rng(0)
 USERS, ITEMS, NOISE = 50, 40, 0.2
@@ -168,7 +167,8 @@ def test_to_rank_no_column_of_ratings_is_needed(tmp_path: Path) -> None:
         load("ratings", file=file, kind="numbers")
 
 
-@pytest.mark.parametrize(("optimizer", "l2"), [("agn", 0), repetition("synchronous", 1e-4)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("optimizer", "l2"), [("agn", 0), ("synchronous", 1e-4)])
 def test_errors_fall_to_the_noise(tmp_path: Path, optimizer: str, l2: float) -> None:
     """Some 280 ratings are held out, so that their root mean square is known to some four per cent."""
     FRAME.to_csv(tmp_path / "t.csv", index=False)

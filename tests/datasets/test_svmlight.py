@@ -135,6 +135,7 @@ def test_one_long_sample_is_told(tmp_path: Path) -> None:
     assert not load("svmlight", file=save(tmp_path / "even.svm")).warnings
 
 
+@pytest.mark.slow
 def test_settings_and_models_that_do_not_fit(tmp_path: Path) -> None:
     file = save(tmp_path / "t.svm")
     data = ["launcher=sim", "dataset=svmlight", f"dataset.file={file}"]
@@ -146,6 +147,7 @@ def test_settings_and_models_that_do_not_fit(tmp_path: Path) -> None:
         distopt.run([*data, "dataset.features=0"])
 
 
+@pytest.mark.slow
 def test_prediction_needs_no_run(tmp_path: Path) -> None:
     found = outline(validate(compose(["model=logistic", f"dataset.file={save(tmp_path / 't.svm')}"])))
     assert (found.problem.train_samples, found.problem.parameters) == (48, 13 * 3)

@@ -59,6 +59,7 @@ def test_what_was_taken_is_told(tmp_path: Path) -> None:
     assert "60 to validate on, of dataset.validation_file" in some.told[2]
 
 
+@pytest.mark.slow
 def test_a_run_says_it_once_before_training_and_keeps_it(tmp_path: Path) -> None:
     file = save(pd.DataFrame({"a": NOISE, "label": CLASSES}), tmp_path / "t.csv")
     words = io.StringIO()
@@ -123,6 +124,7 @@ def test_the_row_numbers_of_pandas_are_no_feature(tmp_path: Path, name: str) -> 
     assert load(name, file=again).shape == (1,)  # also after it was read and written once more
 
 
+@pytest.mark.slow
 def test_a_named_column_that_numbers_the_rows_is_told(tmp_path: Path) -> None:
     text = lines("id,a,label", "{i},1.5,0", "{i},2,1")
     assert csv(tmp_path, text).told[0].endswith("1 feature: a; left out: id (row numbers)")

@@ -105,6 +105,7 @@ def test_only_bytes_are_told_in_bits_per_byte(vocabulary: int, name: str) -> Non
     assert list(task.measured({"loss": (np.log(4.0), 1.0)}, np).values()) == pytest.approx([2, np.log(4), 4])
 
 
+@pytest.mark.slow
 def test_a_model_of_other_tokens_than_bytes_is_told_in_bits_per_token(tmp_path: Path) -> None:
     np.tile(np.arange(8), 200).astype("<u2").tofile(tmp_path / "t.bin")
     overrides = ["launcher=sim", "model=gpt", "model.width=8", "model.heads=1", "model.layers=1", "dataset=tokens"]

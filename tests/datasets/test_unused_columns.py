@@ -74,6 +74,7 @@ def cache(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("values", JSON_VALUES)
 def test_an_unused_json_field_may_hold_anything(values, tmp_path):
     for use, (table, _) in USES.items():
@@ -83,6 +84,7 @@ def test_an_unused_json_field_may_hold_anything(values, tmp_path):
         assert_same_samples(use, file, tmp_path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("write", WRITERS)
 def test_an_unused_column_may_be_malformed(write, tmp_path):
     for use, (table, _) in USES.items():

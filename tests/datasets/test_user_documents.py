@@ -49,12 +49,14 @@ def test_each_user_predicts_its_own_text_once_and_holds_out_the_end(name):
         assert {*datasets.divided(data, half).validation_keys} == {0, 1}
 
 
+@pytest.mark.slow
 def test_padding_does_not_flatter_the_baseline_of_a_tuning():
     settings = SETTINGS | {"file": "lines.csv", "validation_file": "lines.csv"}
     tight, padded = (trivial(load("csv", **settings | {"context": size}), "loss")[0] for size in (8, 1000))
     assert padded == pytest.approx(tight)
 
 
+@pytest.mark.slow
 def test_every_user_is_a_client():
     words = "dataset.file=lines.jsonl dataset.key=user dataset.partition=key dataset.context=8 optimizer=fedavg"
     run = distopt.run(f"{words} launcher=sim model.layers=1 model.width=8 steps=2 evaluate.points=1")
@@ -62,6 +64,7 @@ def test_every_user_is_a_client():
     assert np.isfinite(run.evals["loss"]).all()
 
 
+@pytest.mark.slow
 def test_a_missing_user_and_an_idle_key_are_told():
     assert "dataset.partition=key" in str(load("csv", file="lines.csv", **SETTINGS | {"partition": "iid"}).warnings)
     TABLE.replace("cy", None).to_parquet("lines.parquet")

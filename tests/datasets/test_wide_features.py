@@ -59,6 +59,7 @@ def test_features_that_are_hardly_wider_than_their_table_stay_in_memory(monkeypa
     assert isinstance(load("parquet", file="t.parquet", features=["size", "shop"]).train[0], np.ndarray)
 
 
+@pytest.mark.slow
 def test_a_run_trains_and_predicts_on_them_as_in_memory(encoded_rows, monkeypatch):
     words = "launcher=sim model=logistic dataset.file=t.parquet workers=2 steps=20 evaluate.points=1"
     loaded = distopt.run(f"{words} name=loaded")

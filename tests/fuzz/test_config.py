@@ -3,6 +3,7 @@
 from pathlib import Path
 from typing import Any
 
+import pytest
 import yaml
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -11,6 +12,8 @@ from omegaconf import OmegaConf
 from distopt.config import combine, compose, fingerprint, validate
 from distopt.settings import flat
 from tests.fuzz.damage import damaged, read_or_refuse
+
+pytestmark = pytest.mark.slow
 
 PLAIN: dict[str, Any] = validate(compose(["launcher=sim"]))
 KEYS = sorted({*flat(PLAIN), *PLAIN, "cluster.step", "cluster.network.up"})

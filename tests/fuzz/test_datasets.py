@@ -66,6 +66,7 @@ def load(name: str, **settings: Any) -> None:
         assert 0 <= y.min() <= y.max() < loaded.classes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sorted(GOOD))
 @given(data=st.data())
 def test_damaged_files_of_ones_own(tmp_path: Path, name: str, data: st.DataObject) -> None:
@@ -78,6 +79,7 @@ SPARSE = b"1 1:0.5 3:1e2 # a\n-1 2:1 qid:3\n" * 6
 RATINGS = FRAME.rename(columns={"a": "user", "b": "item"}).assign(rating=np.arange(12.0)).to_csv(index=False).encode()
 
 
+@pytest.mark.slow
 @given(data=st.data(), kind=st.sampled_from(["classes", "numbers", "labels"]))
 def test_damaged_sparse_features(tmp_path: Path, data: st.DataObject, kind: str) -> None:
     (tmp_path / "t.svm").write_bytes(data.draw(damaged(SPARSE) | st.binary(max_size=300)))
@@ -94,6 +96,7 @@ def test_damaged_sparse_features(tmp_path: Path, data: st.DataObject, kind: str)
         assert np.isfinite(y).all()
 
 
+@pytest.mark.slow
 @given(data=st.data())
 def test_damaged_ratings(tmp_path: Path, data: st.DataObject) -> None:
     (tmp_path / "t.csv").write_bytes(data.draw(damaged(RATINGS) | st.binary(max_size=300)))
@@ -110,6 +113,7 @@ def test_damaged_ratings(tmp_path: Path, data: st.DataObject) -> None:
 PAIRS = b"user,item\n" + b"".join(b"%d,%d\n" % (user, item) for user in range(4) for item in range(8) if item != user)
 
 
+@pytest.mark.slow
 @given(data=st.data())
 def test_damaged_pairs_to_rank(tmp_path: Path, data: st.DataObject) -> None:
     (tmp_path / "t.csv").write_bytes(data.draw(damaged(PAIRS) | st.binary(max_size=300)))
@@ -148,6 +152,7 @@ ARROW = [stream(DOCUMENTS), stream(pa.Table.from_pandas(FRAME))]
 ARROW.append(stream(DOCUMENTS.set_column(0, "text", DOCUMENTS["text"].dictionary_encode())))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", [None, "text"])
 @given(data=st.data())
 def test_damaged_streams_of_arrow(tmp_path: Path, cache: None, text: str | None, data: st.DataObject) -> None:
@@ -163,6 +168,7 @@ def test_damaged_parquet_of_documents(tmp_path: Path, cache: None, content: byte
     load("parquet", file=str(tmp_path / "t.parquet"), text="text", **TEXTS)
 
 
+@pytest.mark.slow
 @given(content=damaged(llm_c(range(90))) | damaged(llm_c(range(90), 20240801, 7, dtype="<u4")) | st.binary(max_size=80))
 def test_damaged_tokens(tmp_path: Path, content: bytes) -> None:
     (tmp_path / "t.bin").write_bytes(content)
@@ -170,6 +176,7 @@ def test_damaged_tokens(tmp_path: Path, content: bytes) -> None:
         load("tokens", file=str(tmp_path / "t.bin"), dtype=dtype, **TEXTS)
 
 
+@pytest.mark.slow
 @given(data=st.data())
 def test_damaged_novels(tmp_path: Path, data: st.DataObject) -> None:
     novels.written(tmp_path, [*map(novels.record, novels.NOVELS)])
@@ -182,12 +189,14 @@ def test_damaged_novels(tmp_path: Path, data: st.DataObject) -> None:
     load("austen", root=str(tmp_path), **TEXTS)
 
 
+@pytest.mark.slow
 @given(text=st.text(alphabet='01-.,eEnaif"\n\r x;\0é', max_size=120))
 def test_text_that_may_be_a_table(tmp_path: Path, text: str) -> None:
     (tmp_path / "t.csv").write_text("a,label\n" + text, encoding="utf-8", newline="")
     load("csv", file=str(tmp_path / "t.csv"))
 
 
+@pytest.mark.slow
 @given(data=st.data(), name=st.sampled_from(sorted(IMAGES)))
 def test_damaged_images(tmp_path: Path, name: str, data: st.DataObject) -> None:
     for other, packed in IMAGES.items():
@@ -207,6 +216,7 @@ def archive(names: list[str]) -> bytes:
     return buffer.getvalue()
 
 
+@pytest.mark.slow
 @given(data=st.data(), names=st.lists(st.sampled_from([*cifar10.FILES, "../../evil", "/etc/evil", "a/" * 60 + "b"])))
 def test_damaged_archives_leave_nothing_behind(tmp_path: Path, names: list[str], data: st.DataObject) -> None:
     raw = data.draw(damaged(archive(names)))

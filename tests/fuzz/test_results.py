@@ -23,6 +23,8 @@ from distopt.runs.schema import REQUIRED
 from scripts.tools import folders
 from tests.fuzz.damage import damaged, read_or_refuse
 
+pytestmark = pytest.mark.slow
+
 VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=5),
     lambda v: st.lists(v, max_size=3) | st.dictionaries(st.text(max_size=4), v, max_size=2),

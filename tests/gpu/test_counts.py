@@ -52,6 +52,7 @@ def count_gradients(overrides, folder):
     return len(losses), run.commits
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "warm_up"),
     [
@@ -67,12 +68,14 @@ def test_a_simulation_computes_each_step_once(overrides, warm_up, tmp_path):
     assert computed == commits["steps"].sum() + warm_up
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 def test_real_workers_compute_each_step_once(tmp_path):
     computed, _ = count_gradients("launcher=ray optimizer=adag workers=2 budget=per_worker", tmp_path)
     assert computed == 2 * (25 + 1), "each actor warms up with one step"
 
 
+@pytest.mark.slow
 def test_a_gpu_with_fewer_workers_than_another_repeats_none(tmp_path):
     overrides = "optimizer=diloco workers=5"
     with four_devices() as call:
@@ -118,6 +121,7 @@ def test_a_convolution_computes_only_the_pixels_of_its_result(on_gpu, stride):
     assert count_results(traced, "conv_general_dilated") == 2 * (8 // stride) ** 2 * 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("backend", "overrides", "size"),
     [

@@ -22,6 +22,8 @@ from distopt.training.spec.limits import Length
 from distopt.trees import named
 from scripts.tools.manual import DOCS, blocks, commands, write_sources
 
+pytestmark = pytest.mark.slow
+
 PAGE = DOCS / "tutorials" / "pretrain.md"
 SHORT = ["launcher=sim", "tokens=20480", "evaluate.points=1", "dataset.vocabulary=257"]  # it writes no sample text
 

@@ -10,6 +10,8 @@ from distopt.launchers.ray.hosts.layout import Layout, layout
 from distopt.training.building import build
 from tests.stand_in_gpus import pretend_gpus
 
+pytestmark = pytest.mark.slow
+
 ALL_REDUCE = "launcher.exchange=allreduce"
 
 

@@ -5,7 +5,7 @@ import pytest
 
 import distopt
 from distopt.training.plan.cadence import Cadence
-from tests.marks import repetition, threads
+from tests.marks import threads
 
 BOOTH = "model=booth dataset=none local=sgd local.learning_rate=0.001 workers=2 stop.seconds=3 evaluate.points=10"
 
@@ -24,6 +24,7 @@ def test_the_first_question_about_an_update_decides():
     assert [cadence.due(*asked) for asked in ((1, 0.9), (1, 1.1), (2, 1.2), (1, 5), (2, 5))] == [0, 0, 1, 0, 1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("more", ["optimizer.window=15", "optimizer.window=2 steps=1000000"])
 def test_in_simulation_the_first_update_of_every_interval_is_evaluated(tmp_path, more):
     run = distopt.run(f"launcher=sim optimizer=averaging {BOOTH} {more} output={tmp_path}")
@@ -31,6 +32,7 @@ def test_in_simulation_the_first_update_of_every_interval_is_evaluated(tmp_path,
     assert run.evals["time_s"].tolist() == [0, *times[np.searchsorted(times, 0.3 * np.arange(1, 11))]]
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 @pytest.mark.parametrize(
     "mode",
@@ -38,7 +40,7 @@ def test_in_simulation_the_first_update_of_every_interval_is_evaluated(tmp_path,
         threads("optimizer=dpsgd"),
         threads("launcher.servers=2 launcher.consistency=per_shard"),
         threads("optimizer=adag"),
-        repetition("optimizer=averaging launcher.exchange=allreduce"),
+        "optimizer=averaging launcher.exchange=allreduce",
         threads("optimizer=hierarchical"),
     ],
 )

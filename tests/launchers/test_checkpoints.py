@@ -43,6 +43,7 @@ def test_every_checkpoint_leads_to_the_same_end(
         assert all(end.center[name].tobytes() == array.tobytes() for name, array in outcome.center.items())
 
 
+@pytest.mark.slow
 def test_a_checkpoint_that_becomes_due_while_news_are_written_lacks_no_row(monkeypatch: pytest.MonkeyPatch) -> None:
     """Time passes between two questions: here the answer changes with each of them."""
     asked = iter(range(10**6))

@@ -10,7 +10,8 @@ from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.launchers.workload import workload_from_config
 from distopt.runs.results import Run
-from tests.marks import repetition
+
+pytestmark = pytest.mark.slow
 
 SMALL = ["model=rosenbrock", "dataset=none", "workers=5", "steps=7", "optimizer=diloco", "optimizer.window=3"]
 LINKS = ["cluster=ethernet_1g", "cluster.step.law=exponential", "cluster.network.group_size=2"]
@@ -20,7 +21,7 @@ def run(folder: Path, *overrides: str, launcher: str = "sim") -> Run:
     return distopt.run([f"launcher={launcher}", *SMALL, *LINKS, f"output={folder}", *overrides])
 
 
-@pytest.mark.parametrize("width", [4, repetition(1)])
+@pytest.mark.parametrize("width", [4, 1])
 def test_a_run_takes_the_time_and_bytes_that_are_predicted(tmp_path: Path, width: int) -> None:
     chosen = "cluster.network.collective=hierarchical"
     summary = run(tmp_path, chosen, f"launcher.width={width}").summary

@@ -13,6 +13,8 @@ import pytest
 
 from tests.launchers.four_devices import four_devices
 
+pytestmark = pytest.mark.slow
+
 EXPORTED = []  # the module that made each program
 GPT = "model=gpt model.width=8 model.heads=1 dataset=pydoc dataset.context=4"
 ONE_BY_ONE, VECTORIZED = "training.plan.program_cache", "launchers.inprocess.vectorized.programs"

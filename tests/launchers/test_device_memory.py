@@ -18,13 +18,14 @@ from distopt.training.worker import devices
 from distopt.training.worker.worker_programs import Replica
 from tests.launchers.four_devices import four_devices
 from tests.launchers.shard_shapes import watch_shards
-from tests.marks import repetition
 from tests.stand_in_gpus import StandIns
+
+pytestmark = pytest.mark.slow
 
 MODEL = 4 * (64 * 100 + 100 + 100 * 10 + 10)  # bytes
 
 
-@pytest.mark.parametrize("overrides", ["optimizer=diloco model.sharding=fsdp", repetition("model.sharding=tensor")])
+@pytest.mark.parametrize("overrides", ["optimizer=diloco model.sharding=fsdp", "model.sharding=tensor"])
 def test_no_device_holds_a_whole_array_of_a_sharded_model(tmp_path, overrides):
     with four_devices() as call:
         assert call(watch_shards, f"model.hidden=[100] {overrides} output={tmp_path}", [(64, 100)]) == {(64, 50)}

@@ -11,7 +11,8 @@ import pytest
 
 from distopt.runs import results
 from scripts.tools.processes import LIMIT_S
-from tests.marks import repetition
+
+pytestmark = pytest.mark.slow
 
 RUN = ["workers=2", "batch_size=8", "epochs=null", "steps=6", "optimizer.window=3", "evaluate.points=1"]
 FAST = ["local=momentum", "local.learning_rate=0.05"]  # Adam would make steps of rounding errors where a gradient is 0
@@ -55,15 +56,15 @@ def close(a: Path, b: Path) -> None:
     ("model", "sharding", "optimizer"),
     [
         ("mlp", "fsdp", "adag"),
-        repetition("mlp", "none", "adag"),
-        repetition("mlp", "tensor", "eamsgd"),  # pulls the center before its commit
-        repetition("mlp", "fsdp", "dpsgd"),  # has no server
-        repetition("mlp", "fsdp", "zealous"),  # its windows end when the server is free
-        repetition("apart", "fsdp", "adag"),
-        repetition("gpt", "fsdp", "adag"),
-        repetition("gpt", "tensor", "adag"),
-        repetition("resnet", "fsdp", "adag"),
-        repetition("resnet", "tensor", "downpour"),
+        ("mlp", "none", "adag"),
+        ("mlp", "tensor", "eamsgd"),  # pulls the center before its commit
+        ("mlp", "fsdp", "dpsgd"),  # has no server
+        ("mlp", "fsdp", "zealous"),  # its windows end when the server is free
+        ("apart", "fsdp", "adag"),
+        ("gpt", "fsdp", "adag"),
+        ("gpt", "tensor", "adag"),
+        ("resnet", "fsdp", "adag"),
+        ("resnet", "tensor", "downpour"),
     ],
 )
 def test_replicas_over_two_devices_agree_with_one_and_repeat_their_bits(

@@ -23,6 +23,8 @@ from distopt.training.building import outline
 from tests.launchers.ray.thread_group import replace_group
 from tests.marks import needs_linux, threads
 
+pytestmark = pytest.mark.slow
+
 PARAMETERS = (64 + 1) * 1024 + (1024 + 1) * 10
 TASK = "model.hidden=[1024] batch_size=4 evaluate.samples=4 local=adam workers=4 optimizer.window=1 steps=40"
 

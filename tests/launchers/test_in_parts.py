@@ -4,6 +4,7 @@ import heapq
 
 import jax
 import numpy as np
+import pytest
 
 from distopt.cluster import Commit, Update
 from distopt.launchers.inprocess.foreseen import Foreseen
@@ -15,6 +16,8 @@ from distopt.training.server.server import Server
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.worker_programs import Replica
 from tests.small import experiment
+
+pytestmark = pytest.mark.slow
 
 WORKERS, COMMITS = 3, 30
 Orders = list[list[tuple[int, int]]]

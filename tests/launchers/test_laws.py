@@ -6,6 +6,8 @@ from tests.laws.campaign import judge, list_violations
 from tests.laws.draws import OVERFLOW, Draw, write_inputs
 from tests.laws.laws import train
 
+pytestmark = pytest.mark.slow
+
 EXACT, TIMED = "engines resume replay prediction", "resume replay prediction"
 FAILING = "cluster=heterogeneous cluster.failures.mean_time_s=0.1 cluster.failures.downtime_s=0.03"
 LAST_FAILURE = "cluster.failures.mean_time_s=0.15 cluster.failures.downtime_s=0.05 launcher.on_worker_loss=continue"

@@ -37,6 +37,7 @@ def held(server: Server) -> int:
     return sum({id(leaf): leaf.nbytes for leaf in jax.tree.leaves(trees)}.values())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("optimizer", ["downpour", "aeasgd", "dcasgd", "synchronous", "omnivore", "ensemble"])
 def test_a_server_holds_what_is_predicted(optimizer: str) -> None:
     run = experiment(f"optimizer={optimizer}")
@@ -50,6 +51,7 @@ def test_a_server_holds_what_is_predicted(optimizer: str) -> None:
     assert held(server) == SIZE + sum(parts[part] for part in ("rule", "pulled", "replies"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("optimizer", ["adag", "agn", "dpsgd", "adpsgd"])
 def test_slots_are_as_large_as_is_predicted(optimizer: str) -> None:
     run = experiment(f"optimizer={optimizer}")
@@ -64,6 +66,7 @@ def test_slots_are_as_large_as_is_predicted(optimizer: str) -> None:
         Slots.forget(path)
 
 
+@pytest.mark.slow
 def test_a_worker_that_adopts_the_center_holds_parameters_a_gradient_and_its_local_state() -> None:
     found = memory(experiment("optimizer=adag", "local=adam")).parts["worker"]
     assert found == {
@@ -76,6 +79,7 @@ def test_a_worker_that_adopts_the_center_holds_parameters_a_gradient_and_its_loc
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("optimizer", "in_slot"), [("adag", 1), ("synchronous", 1), ("aeasgd", 0)])
 def test_the_compiled_window_takes_what_is_predicted(optimizer: str, in_slot: int) -> None:
     wide = ["model=mlp", "model.hidden=[1024,1024]", "batch_size=2", f"optimizer={optimizer}"]
@@ -102,6 +106,7 @@ def test_servers_and_nodes_divide_it() -> None:
     assert spread.node == sum(spread.parts["server"].values()) + 2 * (each - slots // 3)
 
 
+@pytest.mark.slow
 def test_devices_share_a_worker_or_copy_it() -> None:
     whole, halves = (
         memory(experiment("launcher.devices_per_worker=2", f"model.sharding={sharding}")).parts["worker"]["parameters"]
@@ -111,6 +116,7 @@ def test_devices_share_a_worker_or_copy_it() -> None:
     assert halves == SIZE + 4 * (64 + 640 + 10)  # what is small is copied
 
 
+@pytest.mark.slow
 def test_activations_grow_with_the_batch_and_shrink_with_micro_batches() -> None:
     small, large, accumulated = (
         footprint.activation_bytes(experiment(*words.split()))
@@ -127,6 +133,7 @@ def test_each_process_adds_its_runtime_to_the_arrays() -> None:
     assert footprint.on_ray(saving, None, 0).node == memory(saving).node + 8 * footprint.ACTOR + beside + 5 * SIZE
 
 
+@pytest.mark.slow
 def test_a_large_simulation_holds_twelve_copies_with_diloco(monkeypatch: pytest.MonkeyPatch) -> None:
     """Two centers, momentum, for two workers Adam's moments, parameters and a gradient; one copy are activations."""
     monkeypatch.setattr(footprint, "cores", lambda: 2)
@@ -135,6 +142,7 @@ def test_a_large_simulation_holds_twelve_copies_with_diloco(monkeypatch: pytest.
     assert found - footprint.SIMULATOR == pytest.approx(12 * SIZE, abs=16)
 
 
+@pytest.mark.slow
 def test_a_prediction_counts_the_state_of_all_clients_as_the_refusal_does(monkeypatch) -> None:
     words = ["launcher=sim", "optimizer=scaffold", "local=sgd", "workers=1000", "clients.share=0.01"]
     config = validate(compose([*words, "model.hidden=[64]"]))
@@ -147,6 +155,7 @@ def test_a_prediction_counts_the_state_of_all_clients_as_the_refusal_does(monkey
         sim.check(build(config))
 
 
+@pytest.mark.slow
 def test_the_state_of_all_clients_counts_once_unless_checkpoints_copy_it() -> None:
     sampled = "optimizer=scaffold local=sgd workers=1000 clients.share=0.01 model.hidden=[64]"
     plain, saved = (outline(validate(compose(f"{sampled} {more}"))) for more in ("", "checkpoint.every=1"))
@@ -155,6 +164,7 @@ def test_the_state_of_all_clients_counts_once_unless_checkpoints_copy_it() -> No
     assert 1000 * SIZE < footprint.simulated(saved, None, 0) - footprint.SIMULATOR < 1250 * SIZE
 
 
+@pytest.mark.slow
 def test_the_object_store_is_what_is_predicted_and_grows_with_neither_workers_nor_checkpoints() -> None:
     config = validate(compose("optimizer=diloco local=adamw workers=8 checkpoint.every=1"))
     large = outline(config, parameters=10**9)
@@ -174,6 +184,7 @@ def test_the_object_store_is_one_that_ray_accepts(monkeypatch, tmp_path, free, s
     assert round(object_store.choose_store_bytes(large.with_problem(weights={"loaded": None})) / 1e9) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("optimizer", "worker", "coordinator"), [("synchronous", 6, 7), ("diloco", 7, 5)])
 def test_all_reduce_counts_the_sum_and_the_coordinators_copies(optimizer, worker, coordinator) -> None:
     """A worker has two centers, two moments, its commit, the sum and any outer momentum."""
@@ -182,6 +193,7 @@ def test_all_reduce_counts_the_sum_and_the_coordinators_copies(optimizer, worker
     assert [(totals[who] - footprint.ACTOR) // SIZE for who in ("worker", "server")] == [worker, coordinator]
 
 
+@pytest.mark.slow
 def test_a_workers_peak_counts_its_slots_and_the_state_that_it_resumes_with() -> None:
     run = experiment("optimizer=diloco", "local=adam", "checkpoint.every=1")
     parts = footprint.on_ray(run, run.problem.dataset, 0).parts

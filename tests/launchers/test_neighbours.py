@@ -1,6 +1,10 @@
 """Runs without a server: one engine does what the other does, and what a run leaves tells what happened."""
 
+import pytest
+
 from tests.launchers.checkpointed import BOOTH, train
+
+pytestmark = pytest.mark.slow
 
 
 def test_an_evaluation_tells_of_the_mean_and_of_single_replicas() -> None:

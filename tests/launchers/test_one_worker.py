@@ -7,6 +7,8 @@ from distopt.launchers.workload import cluster, workload
 from distopt.schema.choices import descriptions
 from tests.absences.tools import build_task
 
+pytestmark = pytest.mark.slow
+
 STEADY = "cluster.step.law=deterministic cluster.step.seconds=0.01 cluster.stragglers.chance=0 cluster.start_s=0"
 
 

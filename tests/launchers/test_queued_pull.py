@@ -28,6 +28,7 @@ def test_a_pull_waits_for_the_commits_ahead_of_it():
     assert order(queued=True) == [(2, 0), (3, 1), (4, 2), (6, 0), (7, 1), (8, 2)]
 
 
+@pytest.mark.slow
 def test_windows_and_the_scale_of_adag_start_from_the_pulled_center(tmp_path):
     found = run(tmp_path, f"optimizer=adag optimizer.gamma=1e-5 {QUEUED} {BUSY}")
     commits, centers = found.commits, found.evals.drop_duplicates("update")["x0"].to_numpy()
@@ -39,12 +40,14 @@ def test_windows_and_the_scale_of_adag_start_from_the_pulled_center(tmp_path):
     assert not any("contradict" in each or "no effect" in each for each in found.info["warnings"])
 
 
+@pytest.mark.slow
 def test_without_a_queue_the_run_is_that_of_an_immediate_pull(tmp_path):
     queued, immediate = run(tmp_path, QUEUED), run(tmp_path, "")
     assert center(queued) == center(immediate)
     assert_same(queued.commits, immediate.commits, REPEATED)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("optimizer", ["aeasgd", "ssp", "averaging"])
 def test_other_rules_are_unaffected(tmp_path, optimizer):
     queued, immediate = (run(tmp_path, f"optimizer={optimizer} {BUSY} {more}") for more in (QUEUED, ""))

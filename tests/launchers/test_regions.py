@@ -15,7 +15,6 @@ from distopt.training import building
 from distopt.training.server.trips import Trip
 from tests.launchers.checkpointed import BOOTH, SMALL, train
 from tests.launchers.records import REPEATED, assert_same, center
-from tests.marks import repetition
 
 PLAIN = [*BOOTH, "local=sgd", "local.learning_rate=0.01", "checkpoint.every=null", "launcher.width=1"]
 HALOS = [*BOOTH, "optimizer=halos"]
@@ -24,6 +23,7 @@ ONES += [f"optimizer.global_{name}=1" for name in ("learning_rate", "refresh")]
 ONES += ["optimizer.momentum=0", "optimizer.global_momentum=0"]
 
 
+@pytest.mark.slow
 def test_one_region_is_averaging_to_the_bit() -> None:
     region = ["optimizer=hierarchical", "optimizer.regions=1", "optimizer.period=1"]
     one, plain = (train([*PLAIN, *rules]) for rules in (region, ["optimizer=averaging"]))
@@ -32,15 +32,16 @@ def test_one_region_is_averaging_to_the_bit() -> None:
         assert one[3].center[name].tobytes() == values.tobytes()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rules", "plain"),
     [
-        repetition(
+        pytest.param(
             ["optimizer=hierarchical", "optimizer.period=1"],
             ["optimizer=averaging"],
             id="an average over all at once",
         ),
-        repetition(
+        pytest.param(
             ["optimizer=hierarchical", "optimizer.regions=5", "optimizer.period=2"],
             ["optimizer=averaging", "optimizer.window=6"],
             id="regions of one worker",
@@ -57,7 +58,8 @@ def test_special_cases_are_simpler_optimizers(rules: list[str], plain: list[str]
         np.testing.assert_allclose(levels.center[name], values, rtol=1e-4, atol=1e-5)
 
 
-@pytest.mark.parametrize("name", ["halos", repetition("hierarchical")])
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["halos", "hierarchical"])
 def test_the_replay_of_a_run_has_the_same_bits(tmp_path: Path, name: str) -> None:
     common = [*BOOTH, "workers=5", "steps=30", "evaluate.points=2", f"optimizer={name}", "optimizer.window=3"]
     common = [*common, "optimizer.period=2", "budget=per_worker", f"output={tmp_path}"]
@@ -100,6 +102,7 @@ def test_regions_that_do_not_wait_lose_no_time_between_them() -> None:
     assert times == [1.25] * 4 + [2.75] * 4 + [4.25] * 4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "words"),
     [

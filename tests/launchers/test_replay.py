@@ -17,7 +17,7 @@ from distopt.rules import ASYNCHRONOUS
 from distopt.rules.message_sizes import Traffic
 from distopt.runs.results import Run
 from tests.launchers.records import REPEATED, assert_same, center
-from tests.marks import repetition
+from tests.marks import slow
 
 pytestmark = pytest.mark.vectorized
 
@@ -35,7 +35,7 @@ def replayed(folder: Path, trace: Path, *overrides: str) -> Run:
     return distopt.run(["launcher=replay", f"launcher.trace={trace}", *SETTINGS, f"output={folder}", *overrides])
 
 
-@pytest.mark.parametrize("optimizer", ["adag", repetition("aeasgd"), "easgd", repetition("synchronous")])
+@pytest.mark.parametrize("optimizer", ["adag", slow("aeasgd"), "easgd", slow("synchronous")])
 def test_the_replay_of_a_run_has_the_same_bits(tmp_path: Path, optimizer: str) -> None:
     original = simulated(tmp_path, optimizer)
     again = replayed(tmp_path, original.folder, f"optimizer={optimizer}")
@@ -44,6 +44,7 @@ def test_the_replay_of_a_run_has_the_same_bits(tmp_path: Path, optimizer: str) -
     assert_same(again.commits, original.commits, [*REPEATED, "server_s"])
 
 
+@pytest.mark.slow
 def test_swapping_two_neighbouring_commits_changes_the_center(tmp_path: Path) -> None:
     original = simulated(tmp_path, "adag")
     order = original.commits["worker"].tolist()
@@ -73,6 +74,7 @@ def test_an_order_no_run_can_have_is_refused(tmp_path: Path, optimizer: str, ord
     assert not (tmp_path / "results").exists()
 
 
+@pytest.mark.slow
 def test_an_order_alone_is_refused_where_workers_start_late(tmp_path: Path) -> None:
     trace = tmp_path / "trace.csv"
     pd.DataFrame({"worker": [0, 0, 0, 1]}).to_csv(trace, index=False)
@@ -80,12 +82,14 @@ def test_an_order_alone_is_refused_where_workers_start_late(tmp_path: Path) -> N
         replayed(tmp_path, trace, "optimizer=downpour", "optimizer.warm_start=3")
 
 
+@pytest.mark.slow
 def test_a_trace_of_another_configuration_is_refused_with_what_differs(tmp_path: Path) -> None:
     original = distopt.run(["launcher=sim", "workers=3", "epochs=1", f"output={tmp_path}"])
     with pytest.raises(ResultsError, match=r"optimizer\.gamma was 0\.0001, is 0\.5"):
         replayed(tmp_path, original.folder, "workers=3", "epochs=1", "optimizer.gamma=0.5")
 
 
+@pytest.mark.slow
 def test_a_run_whose_workers_failed_is_refused_without_its_events(tmp_path: Path) -> None:
     original = distopt.run(["launcher=sim", *FAILING, f"output={tmp_path}"])
     (original.folder / "events.parquet").unlink()
@@ -151,6 +155,7 @@ def test_a_relative_path_of_an_older_run_is_the_file_it_named(tmp_path: Path, mo
     assert told.startswith("dataset.file was u.csv, is ")
 
 
+@pytest.mark.slow
 def test_a_run_on_gpus_is_the_same_within_a_tolerance(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """Here the run was on a CPU, and its folder says otherwise."""
     folder = distopt.run(["launcher=sim", "workers=2", "steps=10", "evaluate.points=1", f"output={tmp_path}"]).folder
@@ -180,6 +185,7 @@ def test_a_tolerance_is_a_finite_number_from_0_on(capsys: pytest.CaptureFixture[
     assert f"{tolerance} is not a finite number >= 0" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_run_without_commits_is_refused_with_its_status(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     diverging = ["dataset=none", "model=quadratic", "steps=20", "local=sgd", "local.learning_rate=1e30"]
     run = distopt.run(["launcher=sim", "workers=2", *diverging, f"output={tmp_path}"])
@@ -187,6 +193,7 @@ def test_a_run_without_commits_is_refused_with_its_status(tmp_path: Path, capsys
     assert f"{run.folder}: has no commits to repeat; the run is diverged" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_difference_is_inconclusive_only_if_the_run_was_vectorized_with_others(tmp_path, capsys):
     folder = distopt.run(f"launcher=sim model=booth dataset=none steps=20 evaluate.points=1 output={tmp_path}").folder
     np.savez(folder / "model.npz", x=np.ones(2, np.float32))
@@ -200,6 +207,7 @@ def test_a_difference_is_inconclusive_only_if_the_run_was_vectorized_with_others
     assert together.endswith("repeat it with launcher.width=1")
 
 
+@pytest.mark.slow
 def test_a_run_with_shared_programs_replays_although_it_is_not_vectorized(tmp_path):
     settings = "launcher=sim launcher.share_programs=true model.hidden=[6] model.activation=tanh evaluate.points=1"
     run = distopt.run(f"{settings} steps=20 optimizer=easgd optimizer.equilibrium=relative output={tmp_path}")
@@ -208,6 +216,7 @@ def test_a_run_with_shared_programs_replays_although_it_is_not_vectorized(tmp_pa
     assert main(["replay", str(run.folder), "--tolerance", "0"]) == 0
 
 
+@pytest.mark.slow
 def test_a_simulation_that_amplifies_rounding_is_repeated_in_its_own_engine(tmp_path, capsys):
     settings = "launcher=sim model.hidden=[16] evaluate.points=1 steps=600 optimizer=diloco optimizer.window=4"
     run = distopt.run(f"{settings} compression=topk local.learning_rate=0.03 output={tmp_path}")
@@ -237,6 +246,7 @@ def build():
 """
 
 
+@pytest.mark.slow
 def test_a_model_with_boolean_state_is_replayed(tmp_path, capsys):
     (tmp_path / "flagged.py").write_text(FLAGGED)
     run = distopt.run(f"launcher=sim model={tmp_path}/flagged.py:build workers=2 steps=5 output={tmp_path}")

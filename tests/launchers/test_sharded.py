@@ -39,6 +39,7 @@ def assert_close(one, other, tolerance=1e-5):
         np.testing.assert_allclose(other[name], array, rtol=0, atol=tolerance, err_msg=name)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words", [["optimizer=gem", *FAILING], ["optimizer=scaffold", "local=sgd", "workers=14", "clients.share=0.5"]]
 )
@@ -67,6 +68,7 @@ def window(words):
     return named(flight.window.end), {len(leaf.addressable_data(0)) for leaf in leaves}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("layers", [2, 7])  # the second are scanned, and make unequal stages
 def test_a_pipeline_takes_the_steps_of_one_device_also_with_dropout(there, layers):
     words = [f"model.layers={layers}", "micro_batch_size=2", "model.dropout=0.2", "local.learning_rate=0.1"]
@@ -75,6 +77,7 @@ def test_a_pipeline_takes_the_steps_of_one_device_also_with_dropout(there, layer
     assert layers % 2 or held == {layers // 2}
 
 
+@pytest.mark.slow
 def test_weights_pass_between_a_pipeline_and_one_device():
     plain, staged = built(*GPT).problem.model, built(*GPT, *PIPELINE).problem.model
     rng = np.random.default_rng(0)
@@ -98,6 +101,7 @@ def test_the_bubble_follows_from_stages_and_micro_batches(words, idle, warning):
     assert warning in str(devices.warnings(experiment))
 
 
+@pytest.mark.slow
 def test_other_models_and_more_stages_than_layers_are_refused():
     with pytest.raises(ConfigError, match=r"for model=mlp set model.sharding to none, fsdp or tensor"):
         built(*PIPELINE)

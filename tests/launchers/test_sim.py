@@ -19,6 +19,7 @@ def run(folder: Path, *overrides: str) -> Run:
     return distopt.run([*SMALL, f"output={folder}", *overrides])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("optimizer", ["adag", "easgd"])
 def test_records_are_complete(tmp_path: Path, optimizer: str) -> None:
     finished = run(tmp_path, f"optimizer={optimizer}")
@@ -36,18 +37,21 @@ def test_records_are_complete(tmp_path: Path, optimizer: str) -> None:
         assert (row.time_s, row.samples) == (after["time_s"][row.update], totals[row.update])
 
 
+@pytest.mark.slow
 def test_a_barrier_takes_as_long_as_its_slowest_worker(tmp_path: Path) -> None:
     commits = run(tmp_path, "optimizer=easgd", "cluster.step.law=exponential").commits
     slowest = commits.groupby("update")["compute_s"].max()
     assert commits.groupby("update")["time_s"].first().to_numpy() == pytest.approx(slowest.cumsum().to_numpy())
 
 
+@pytest.mark.slow
 def test_more_servers_work_takes_more_virtual_time(tmp_path: Path) -> None:
     quick, slow = (run(tmp_path, f"cluster.server.seconds={seconds}") for seconds in (0, 1))
     assert slow.summary["time_s"] >= len(slow.commits) > quick.summary["time_s"]
     assert (slow.commits["server_s"] == 1).all()
 
 
+@pytest.mark.slow
 def test_criteria_end_the_run(tmp_path: Path) -> None:
     by_updates = run(tmp_path, "stop.updates=5")
     assert (by_updates.status, by_updates.commits["update"].max()) == ("stopped", 5)
@@ -64,6 +68,7 @@ def test_a_cluster_that_does_not_fit_is_refused_and_leaves_no_folder(tmp_path: P
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_a_run_that_diverges_keeps_its_records_and_its_last_finite_center(tmp_path: Path) -> None:
     explosive = ["model=quadratic", "dataset=none", "local=sgd", "local.learning_rate=0.5", "optimizer=downpour"]
     finished = run(tmp_path, *explosive, "workers=1", "stop.updates=1000")
@@ -76,6 +81,7 @@ def test_a_run_that_diverges_keeps_its_records_and_its_last_finite_center(tmp_pa
         assert np.isfinite(model["x"]).all()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [1, 4])
 def test_a_run_that_diverges_ends_with_its_last_commit(tmp_path: Path, width: int) -> None:
     explosive = ["model=quadratic", "dataset=none", "local=sgd", "local.learning_rate=0.5", "optimizer=downpour"]
@@ -87,6 +93,7 @@ def test_a_run_that_diverges_ends_with_its_last_commit(tmp_path: Path, width: in
     assert 0 < finished.events["update"].max() <= last["update"]
 
 
+@pytest.mark.slow
 def test_a_run_in_which_nothing_was_applied_is_not_done(tmp_path: Path) -> None:
     refused = run(tmp_path, "optimizer=downpour", "local=sgd", "local.learning_rate=1e30", "on_bad_commit=drop")
     assert refused.status == "diverged"

@@ -20,6 +20,8 @@ from distopt.schema.costs import COSTS
 from tests.launchers.ray.replays import run_here
 from tests.laws.draws import pick
 
+pytestmark = pytest.mark.slow
+
 PROBLEM = "launcher=sim model=quadratic dataset=none model.noise=0.05 local=sgd epochs=null steps=48 processes=1"
 COMMANDS = {
     "sweep": "run -m local.learning_rate=0.02 optimizer.window=2 workers=4 seeds=[0,1,2]",

@@ -11,12 +11,9 @@ from distopt.config import choices
 from tests.laws.campaign import describe_violations, try_optimizer
 from tests.laws.draws import write_inputs
 from tests.laws.laws import is_listed
-from tests.marks import mark_repetitions, repetition
 from tests.suite import ROOT
 
 BATCH = 10  # of `campaign.py`, whose first draws these are
-SAMPLE = ["adag", "async_diloco", "diloco", "downpour", "dpsgd", "fedadam", "fedbuff", "fedprox", "fedyogi"]
-SAMPLE += ["hierarchical", "scaffold"]  # together they have servers, regions and gossip, and every law
 NOVEL = """
 from hypothesis import Phase, find, settings
 from tests.laws.draws import configurations, list_settings, write_inputs
@@ -39,19 +36,22 @@ def assert_laws(name, **options):
     assert not violations, "\n".join(violations)
 
 
-@pytest.mark.parametrize("name", mark_repetitions(choices("optimizer"), SAMPLE))
+@pytest.mark.slow
+@pytest.mark.parametrize("name", choices("optimizer"))
 def test_simulations_keep_the_laws(name):
     assert_laws(name, count=2)
 
 
+@pytest.mark.slow
 @pytest.mark.threads
-@pytest.mark.parametrize("name", ["eamsgd", "noloco", "synchronous", *map(repetition, ["dana", "gem", "sandblaster"])])
+@pytest.mark.parametrize("name", ["eamsgd", "noloco", "synchronous", "dana", "gem", "sandblaster"])
 def test_real_runs_in_threads_keep_the_laws(name):
     assert_laws(name, launcher="ray")
 
 
+@pytest.mark.slow
 @pytest.mark.ray
-@pytest.mark.parametrize("name", ["agn", repetition("noloco")])
+@pytest.mark.parametrize("name", ["agn", "noloco"])
 def test_real_runs_keep_the_laws(name):
     assert_laws(name, launcher="ray")
 
@@ -61,6 +61,7 @@ def test_a_refusal_is_not_listed_for_naming_a_setting():
     assert not is_listed("compression=int8 schedule=cosine: not implemented")
 
 
+@pytest.mark.slow
 def test_a_new_optimizer_and_new_settings_are_drawn_without_an_edit(tmp_path):
     package = tmp_path / "distopt"
     shutil.copytree(ROOT / "conf", package / "conf")

@@ -28,6 +28,7 @@ def asynchronous() -> pd.DataFrame:
     return recorded(experiment("aeasgd", workers=3, window=2, settings=ELASTIC, local=ADAM), UNEVEN)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("optimizer", "order", "settings"),
     [("easgd", ROUNDS, ELASTIC), ("eamsgd", UNEVEN, EAMSGD), ("aeasgd", UNEVEN, {**ELASTIC, "atomic": False})],
@@ -38,6 +39,7 @@ def test_only_local_steps_change_the_sum(optimizer: str, order: list[int], setti
     assert conservation.violations(frame) == 0
 
 
+@pytest.mark.slow
 def test_the_sum_is_kept_with_data_and_compressed_replies() -> None:
     data = {"data": blobs(), "model": {"name": "logistic"}, "batch_size": 4}
     built = experiment("aeasgd", workers=3, window=2, settings=ELASTIC, **data)
@@ -101,6 +103,7 @@ def center(frame: pd.DataFrame) -> np.ndarray:
     return np.array(points)
 
 
+@pytest.mark.slow
 def test_probes_add_up_and_do_not_vanish_where_sums_do() -> None:
     a, b = ({"w": weights} for weights in np.random.default_rng(0).normal(size=(2, 300, 10)).astype(np.float32))
     a = {"w": a["w"] - a["w"].mean()}  # as a softmax layer's weights, whose sum no gradient changes

@@ -11,7 +11,6 @@ from distopt import topologies
 from distopt.metrics.edges import edges
 from distopt.rules.peering import Peering
 from distopt.runs.results import Run
-from tests.marks import repetition
 
 SMALL = ["model=rosenbrock", "dataset=none", "epochs=null"]
 
@@ -86,7 +85,8 @@ def test_without_commits_there_are_no_edges() -> None:
         assert found["bytes"].sum() == 0
 
 
-@pytest.mark.parametrize("width", ["launcher.width=8", repetition("launcher.width=1")])
+@pytest.mark.slow
+@pytest.mark.parametrize("width", ["launcher.width=8", "launcher.width=1"])
 def test_a_run_sends_what_it_records(tmp_path: Path, width: str) -> None:
     unequal = ["workers=6", "steps=9", "optimizer.window=2"]
     found = run(tmp_path, "optimizer=dpsgd", "topology=one_peer", *unequal, width)
@@ -97,6 +97,7 @@ def test_a_run_sends_what_it_records(tmp_path: Path, width: str) -> None:
     assert table(again).equals(sent)
 
 
+@pytest.mark.slow
 def test_meetings_of_a_run_send_what_it_records(tmp_path: Path) -> None:
     found = run(tmp_path, "optimizer=adpsgd", "topology=ring", "workers=5", "stop.updates=40")
     sent = table(found)
@@ -106,6 +107,7 @@ def test_meetings_of_a_run_send_what_it_records(tmp_path: Path) -> None:
     assert set(apart) <= {1, 4}
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 @pytest.mark.parametrize("overrides", [["optimizer=dpsgd", "topology=star"], ["optimizer=adpsgd", "topology=ring"]])
 def test_real_workers_send_what_is_recorded(tmp_path: Path, overrides: list[str]) -> None:

@@ -26,11 +26,13 @@ def simulate(workloads, search_spread, factor=1.0, times=1000):
     return np.mean([gain.verdict == FASTER for gain in results]), np.median([gain.detectable for gain in results])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workloads", [[MNIST, TEXT], [MNIST], [TEXT], [(1, 6, 0.2)], [(1, 3, 0.06)]])
 def test_an_equal_method_is_rarely_called_faster(workloads):
     assert simulate(workloads, gains.SEARCH_SPREAD)[0] <= 0.05
 
 
+@pytest.mark.slow
 def test_searches_that_disagree_widen_the_interval():
     assert simulate([MNIST, TEXT], 1.5 * gains.SEARCH_SPREAD)[0] <= 0.05
 
@@ -43,6 +45,7 @@ def test_the_variance_between_searches_counts_if_it_exceeds_the_assumed_one():
     np.testing.assert_allclose(np.log(estimate_gain([logarithms]).interval), [0.5, 0.5 - half, 0.5 + half])
 
 
+@pytest.mark.slow
 def test_the_detectable_gain_is_detected():
     _, detectable = simulate([MNIST, TEXT], gains.SEARCH_SPREAD)
     assert simulate([MNIST, TEXT], gains.SEARCH_SPREAD, 1.25)[0] >= gains.POWER

@@ -22,6 +22,7 @@ def accuracies(samples, chance, *shape):
     return np.random.default_rng(0).binomial(samples, chance, (DRAWS, *shape)).astype(np.float32) / samples
 
 
+@pytest.mark.slow
 @SEEDS
 @pytest.mark.parametrize(("samples", "chance"), [(359, 0.9), (359, 0.99), (30, 0.98)])
 def test_means_and_paired_differences_of_accuracies(seeds, samples, chance):
@@ -34,6 +35,7 @@ def test_means_and_paired_differences_of_accuracies(seeds, samples, chance):
     assert np.isfinite(p_values).mean() > 0.4
 
 
+@pytest.mark.slow
 @SEEDS
 def test_medians_ratios_and_signs_of_times_on_a_grid(seeds):
     drawn = np.random.default_rng(0).integers(1, 42, (DRAWS, 2, seeds)).astype(float)
@@ -45,6 +47,7 @@ def test_medians_ratios_and_signs_of_times_on_a_grid(seeds):
     assert np.mean([statistics.sign_test(1.0 * (a > b) - (a < b))[1] < 0.05 for a, b in drawn]) <= LEVEL
 
 
+@pytest.mark.slow
 @SEEDS
 def test_temporal_efficiency(seeds):
     def efficiency(pair):
@@ -54,6 +57,7 @@ def test_temporal_efficiency(seeds):
     assert misses(map(efficiency, accuracies(359, 0.97, 2, seeds)), 1) <= LEVEL
 
 
+@pytest.mark.slow
 @SEEDS
 def test_implicit_momentum_of_sgd(seeds):
     noise, curvature = np.random.default_rng(0).choice([-0.03, 0.03], (DRAWS, seeds, 41, 2)), np.array([1.0, 3.0])

@@ -18,6 +18,7 @@ def test_it_decides_as_the_exact_test_does(count):
     assert p_values[~decided].min() > 0.75 * LEVEL
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("law", ["normal", "laplace"])
 def test_all_looks_together_err_in_less_than_five_percent(law):
     samples = getattr(np.random.default_rng(0), law)(size=(2500, LOOKS[-1]))

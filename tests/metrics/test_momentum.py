@@ -26,6 +26,7 @@ def centers(workers: int, law: str, runs: int, learning_rate: float = 0.1, group
     return np.array(paths)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [4, 8, 16])
 def test_with_exponential_step_times_it_is_1_less_1_over_n(workers: int) -> None:
     paths = centers(workers, "exponential", runs=100)
@@ -36,6 +37,7 @@ def test_with_exponential_step_times_it_is_1_less_1_over_n(workers: int) -> None
     assert found.learning_rate.value == pytest.approx(0.1 / workers, rel=0.15)
 
 
+@pytest.mark.slow
 def test_groups_that_wait_inside_have_less_than_1_less_1_over_g() -> None:
     """A group takes as long as the slowest of its workers, which varies less than an exponential time."""
     paths = centers(16, "exponential", runs=100, groups=4)

@@ -19,6 +19,7 @@ def scheduled(cluster, workers=16, window=10, rounds=60, size=20_000):
     return pd.DataFrame([{"update": i, **commit._asdict()} for i, each in updates for commit in each.commits])
 
 
+@pytest.mark.slow
 def test_constant_times_give_0_and_exponential_ones_about_1():
     assert variation(scheduled(Cluster(Law(1.0)))) == 0
     assert variation(scheduled(Cluster(Law(1.0, "exponential")), window=1, rounds=400)) == pytest.approx(0.97, abs=0.05)
@@ -33,6 +34,7 @@ def test_rounds_and_short_runs_have_no_order():
     assert np.isnan(variation(scheduled(Cluster(Law(1.0)), workers=2)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cv", "stable"), [(0.2, False), (0.5, True)])
 def test_up_to_the_threshold_downpour_is_hardly_more_stable_than_in_round_robin(cv, stable):
     commits = scheduled(Cluster(Law(1.0, "gamma", cv)), window=1, rounds=400)
@@ -43,6 +45,7 @@ def test_up_to_the_threshold_downpour_is_hardly_more_stable_than_in_round_robin(
     assert (np.abs(x[-500:]).max() < 1) == stable
 
 
+@pytest.mark.slow
 def test_the_presets_that_the_manual_calls_irregular():
     clusters = {name: Cluster.from_settings(compose([f"cluster={name}"]).cluster) for name in choices("cluster")}
     irregular = {name for name, cluster in clusters.items() if variation(scheduled(cluster)) > ROUND_ROBIN}
@@ -50,6 +53,7 @@ def test_the_presets_that_the_manual_calls_irregular():
     assert variation(scheduled(clusters["wan"], window=50)) > ROUND_ROBIN
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "told"),
     [

@@ -21,6 +21,7 @@ def test_profile_counts_workloads_within_a_factor():
     np.testing.assert_array_equal(shares[:, 2], [0.25, 0.5, 0.5, 0.5])
 
 
+@pytest.mark.slow
 def test_score_is_the_area_under_the_profile():
     ratios = performance_ratios(np.random.default_rng(0).lognormal(size=(40, 3)))
     within = np.linspace(1, MAX_RATIO, 200_001)

@@ -139,6 +139,7 @@ def test_intervals_cover_the_truth_as_often_as_they_say(interval, draw, truth):
     assert covered == pytest.approx(0.95, abs=0.03)
 
 
+@pytest.mark.slow
 def test_median_ratio_covers_the_truth_of_paired_costs():
     rng = np.random.default_rng(1)
 

@@ -9,6 +9,7 @@ from distopt.metrics import tiers as module
 from distopt.metrics.tiers import estimate
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("spreads", [[1], [1, 1, 1], [0.3, 1, 3]])
 def test_the_interval_keeps_its_level_with_three_searches(spreads, monkeypatch):
     monkeypatch.setattr(module, "RESAMPLES", 500)

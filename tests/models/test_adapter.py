@@ -118,6 +118,7 @@ def test_the_shape_of_images_tells_their_channel_axis(shape, axis):
     assert layouts.channel_axis(shape, "auto") == axis
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "settings", "shape", "channels", "layout", "doubted"),
     [
@@ -136,6 +137,7 @@ def test_a_convolution_gets_the_channels_as_channels(name, settings, shape, chan
     assert (dict(task.notes)["input"], bool(task.warnings)) == (layout, doubted)
 
 
+@pytest.mark.slow
 def test_a_packaged_network_computes_the_same_of_images_in_either_layout():
     x = np.random.default_rng(0).random((2, 8, 9, 3), np.float32)
 
@@ -149,6 +151,7 @@ def test_a_packaged_network_computes_the_same_of_images_in_either_layout():
     np.testing.assert_allclose(outputs(np.moveaxis(x, -1, 1)), outputs(x), atol=1e-6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "end", "kind"),
     [
@@ -168,6 +171,7 @@ def test_probabilities_have_the_loss_of_their_logits(name, end, kind):
         assert found == pytest.approx(expected, rel=1e-5)
 
 
+@pytest.mark.slow
 def test_probabilities_of_zero_and_one_have_finite_gradients():
     task, batch = task_of("Dense", (5,), 3, "labels", end="sigmoid"), (1e4 * np.eye(3, 5), np.eye(3))
     found = jax.jit(jax.value_and_grad(lambda w: task.loss(w, {}, batch, None)[0]))(task.init(jax.random.key(0))[0])
@@ -184,6 +188,7 @@ def test_a_function_that_passes_its_keywords_on_is_no_factory():
         task_of("builder", (5,), 3, widht=2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["Bag", "asserting_bag"])
 def test_a_size_that_is_none_is_named(name):
     with pytest.raises(ConfigError, match=r"config\.vocab_size=None, so set model\.config\.vocab_size=VALUE(\.|$)"):
@@ -192,6 +197,7 @@ def test_a_size_that_is_none_is_named(name):
     assert [leaf.shape for leaf in jax.tree.leaves(params)] == [(7, 3)]
 
 
+@pytest.mark.slow
 def test_what_is_inferred_is_told_and_a_stored_run_keeps_what_it_had():
     config = config_of("Dense model.end=softmax")
     assert probes.told(build(config)) == [
@@ -203,6 +209,7 @@ def test_what_is_inferred_is_told_and_a_stored_run_keeps_what_it_had():
     assert (notes["outputs"], notes["arguments"].split(", ")[1]) == ("logits", "vocab_size=10 instead of 77")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "expected"),
     [

@@ -47,6 +47,7 @@ def test_values_and_gradients(name: str, start: list[float], value: float, gradi
     np.testing.assert_allclose(actual[1], gradient, rtol=1e-5, atol=1e-6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", models.ANALYTIC)
 def test_noise_has_the_given_standard_deviation_and_no_bias(name: str) -> None:
     model, sigma, draws = build(name, [0.3, 0.7], noise=0.4), 0.4, 5000
@@ -59,6 +60,7 @@ def test_noise_has_the_given_standard_deviation_and_no_bias(name: str) -> None:
     assert abs(np.corrcoef(noise.T)[0, 1]) < 4 / draws**0.5
 
 
+@pytest.mark.slow
 def test_evaluation_is_exact() -> None:
     assert at(build("booth", [0.0, 0.0], noise=5.0))[0] == 74
     assert at(build("booth", [1.0, 1.0], noise=5.0), jax.random.key(0))[0] != at(build("booth", [1.0, 1.0]))[0]

@@ -142,6 +142,7 @@ def test_a_mapping_is_a_dict_unless_it_is_read_by_attribute(name, argument, how)
     assert (type(GOT[-1]) is dict) == (how in ("item", "OmegaConf", "YAML"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "new", "stored"), [("list", list, list), ("tuple", tuple, tuple), ("either", list, tuple)]
 )
@@ -156,6 +157,7 @@ def test_a_list_in_place_of_a_tuple_is_a_tuple():
     assert make.build(None) == ((3, 3), [4])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["item", "OmegaConf"])
 def test_a_stored_run_keeps_its_namespace_where_that_works(how):
     build("reading", adapter=STORED, how=how, options={"head": {"width": 7}})
@@ -173,6 +175,7 @@ class Late(eqx.Module):
         return self.layer(x) * 0 + getattr(self.options, "gain", 1)
 
 
+@pytest.mark.slow
 def test_an_attribute_that_only_the_forward_pass_reads_is_found():
     task = build("Late", options={"gain": 2})
     outputs, _ = task.forward(*task.init(jax.random.key(0)), (np.ones((1, 5), np.float32),), None)
@@ -187,6 +190,7 @@ class Broken(nnx.Module):
         raise RuntimeError("the true cause")
 
 
+@pytest.mark.slow
 def test_a_module_that_needs_a_tuple_is_refused_for_its_true_cause():
     with pytest.raises(ConfigError, match="the true cause"):
         build("Broken", hidden=[4])
@@ -200,6 +204,7 @@ class Projecting(nnx.Module):
         return self.b(self.a(x))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("features", "classes"), [(5, 3), (5, 4), (7, 3), (7, 4)])
 def test_only_the_defaults_that_do_not_fit_are_replaced(features, classes):
     assert list_kernels(build("Projecting", (features,), classes)) == [(features, 6), (6, classes)]
@@ -223,6 +228,7 @@ class Convolving(nnx.Module):
         return self.layer(x).mean((1, 2))
 
 
+@pytest.mark.slow
 def test_no_default_stays_that_takes_the_width_for_the_channels():
     """Of a sample of shape (3, 4, 4), the last axis would fit the default."""
     assert list_kernels(build("Convolving", (3, 4, 4), 2)) == [(1, 1, 3, 2)]
@@ -236,6 +242,7 @@ class Failing(nnx.Module):
         raise RuntimeError("too small an image" if self.in_features == 1 else "wrong channels")
 
 
+@pytest.mark.slow
 def test_an_error_also_tells_what_happens_with_the_defaults():
     with pytest.raises(ConfigError, match=r"wrong channels.*With its default in_features=1: .*too small an image"):
         build("Failing")
@@ -254,6 +261,7 @@ class Writer(nn.Module):
         return nn.Dense(self.num_classes)(hidden)
 
 
+@pytest.mark.slow
 def test_a_language_model_in_jax_gets_the_sizes_that_no_trace_can_check():
     params, _ = build("Writer", (8,), 9, "tokens").initial
     shapes = params["places"].shape, params["Embed_0"]["embedding"].shape, params["Dense_0"]["kernel"].shape
@@ -273,6 +281,7 @@ def drawing(num_classes=10, hidden=None):
     return Scaled(np.random.rand(), num_classes)  # noqa: NPY002
 
 
+@pytest.mark.slow
 def test_constants_do_not_depend_on_the_trials_that_failed():
     """Whole numbers add trials, and a run is loaded with other samples than it was trained on."""
     drawn = set()
@@ -284,6 +293,7 @@ def test_constants_do_not_depend_on_the_trials_that_failed():
     assert len(drawn) == 1
 
 
+@pytest.mark.slow
 def test_a_stored_run_is_rebuilt_with_the_sizes_that_it_had(tmp_path):
     words = f"launcher=sim workers=1 steps=2 evaluate.points=1 model={__name__}:flattening output={tmp_path}"
     run = distopt.run(words, "adapter.keep_defaults=false")

@@ -10,6 +10,8 @@ import pytest
 
 from distopt.models.convolution import Conv
 
+pytestmark = pytest.mark.slow
+
 CASES = [((8, 8, 1), 4, (3, 3), 1), ((9, 7, 3), 5, (3, 3), 2), ((28, 28, 1), 2, (3, 3), 2), ((5, 6, 2), 3, (1, 1), 2)]
 CASES += [((8, 8, 2), 3, (5, 3), 1), ((4, 4, 1), 1, (3, 3), 3)]
 

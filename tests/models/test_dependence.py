@@ -7,6 +7,8 @@ import pytest
 from distopt.training.checks.dependence import LEAKS, MIXES, USES_STATISTICS
 from tests.models.faults import list_doubts, list_faults
 
+pytestmark = pytest.mark.slow
+
 LAYERS = {
     "softmax": lambda z: nn.log_softmax(z, axis=0),
     "unit_length": lambda z: z / jnp.linalg.norm(z, axis=0),

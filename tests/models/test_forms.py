@@ -9,6 +9,8 @@ import pytest
 from distopt.models.gpt import attention
 from distopt.models.norms import GroupNorm
 
+pytestmark = pytest.mark.slow
+
 
 def assert_same_with_gradients(ours, theirs, *arguments):
     def measured(function):

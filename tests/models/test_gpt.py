@@ -15,7 +15,6 @@ from distopt.errors import ConfigError
 from distopt.report.ends import summary
 from distopt.tasks import Task
 from tests.launchers.records import center
-from tests.marks import repetition
 
 SETTINGS = {"name": "gpt", "width": 16, "layers": 2, "heads": 2, "dropout": 0.0, "tied": True}
 BLOCKS = np.random.default_rng(0).integers(50, size=(3, 9)).astype(np.uint8)
@@ -25,7 +24,8 @@ def build(**settings: Any) -> Task:
     return models.build(SETTINGS | settings, (8,), 50, "tokens")
 
 
-@pytest.mark.parametrize("settings", [repetition({}), {"tied": False}, {"layers": 7}])
+@pytest.mark.slow
+@pytest.mark.parametrize("settings", [{}, {"tied": False}, {"layers": 7}])
 def test_the_first_loss_is_that_of_guessing(settings: dict[str, Any]) -> None:
     task = build(**settings)
     params, state = task.init(jax.random.key(0))
@@ -33,6 +33,7 @@ def test_the_first_loss_is_that_of_guessing(settings: dict[str, Any]) -> None:
     assert float(loss) == pytest.approx(math.log(50), abs=0.15)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("layers", [1, 7])
 def test_no_position_sees_the_ones_after_it(layers: int) -> None:
     task = build(layers=layers)
@@ -45,6 +46,7 @@ def test_no_position_sees_the_ones_after_it(layers: int) -> None:
     assert (one[:, 5:] != other[:, 5:]).any(axis=(0, 2)).all()
 
 
+@pytest.mark.slow
 def test_layers_that_are_scanned_drop_different_units() -> None:
     task = build(layers=7, dropout=0.5)
     params, state = task.init(jax.random.key(0))
@@ -76,6 +78,7 @@ def test_settings_that_make_no_sense(settings: dict[str, Any], told: str) -> Non
         build(**settings)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("model", "data", "told"),
     [
@@ -115,9 +118,8 @@ def text(tmp_path: Path) -> str:
     return f"dataset.file={path}"
 
 
-@pytest.mark.parametrize(
-    "optimizer", ["adag", repetition("averaging"), repetition("diloco"), repetition("easgd"), repetition("ensemble")]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("optimizer", ["adag", "averaging", "diloco", "easgd", "ensemble"])
 def test_it_learns_a_text_in_both_engines_and_is_repeated(tmp_path: Path, text: str, optimizer: str) -> None:
     overrides = [*RUN, text, f"optimizer={optimizer}", f"output={tmp_path}"]
     one, other = (distopt.run(["launcher=sim", *overrides, f"launcher.width={width}"]) for width in (1, 4))
@@ -131,6 +133,7 @@ def test_it_learns_a_text_in_both_engines_and_is_repeated(tmp_path: Path, text: 
     assert center(again) == center(one)
 
 
+@pytest.mark.slow
 def test_a_sample_of_text_is_kept_and_shown(tmp_path: Path, text: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("distopt.tasks.tokens.WRITTEN", 40)
     overrides = [*RUN, text, "launcher=sim", "optimizer=adag"]
@@ -147,6 +150,7 @@ def test_a_sample_of_text_is_kept_and_shown(tmp_path: Path, text: str, monkeypat
     assert not (ensemble.folder / "sample.txt").exists()
 
 
+@pytest.mark.slow
 def test_lower_is_better_wherever_runs_are_compared(tmp_path: Path, text: str) -> None:
     overrides = [*RUN, text, f"output={tmp_path}", "launcher=sim"]
     good = distopt.run([*overrides, "optimizer=averaging"])
@@ -181,6 +185,7 @@ def test_criteria_that_make_no_sense(tmp_path: Path, text: str, overrides: list[
     assert not (tmp_path / "runs").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 @pytest.mark.parametrize("optimizer", ["downpour", "easgd"])
 def test_real_processes_train_it_and_are_repeated(tmp_path: Path, text: str, optimizer: str) -> None:
@@ -192,6 +197,7 @@ def test_real_processes_train_it_and_are_repeated(tmp_path: Path, text: str, opt
     assert center(again) == center(run)
 
 
+@pytest.mark.slow
 def test_logits_of_tied_embeddings_share_their_gradient() -> None:
     task = build()
     params, state = task.init(jax.random.key(0))

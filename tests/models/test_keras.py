@@ -12,6 +12,7 @@ from distopt.optimizers import local
 KERAS = {"name": "mlp_keras", "hidden": [300]}
 
 
+@pytest.mark.slow
 def test_weights_are_glorot_uniform():
     params, _ = models.build(KERAS, (100,), 10).init(jax.random.key(0))
     weights, limit = params["Dense_0"]["kernel"], np.sqrt(6 / (100 + 300))
@@ -19,12 +20,14 @@ def test_weights_are_glorot_uniform():
     assert float(weights.std()) == pytest.approx(limit / np.sqrt(3), rel=0.02)
 
 
+@pytest.mark.slow
 def test_without_the_defaults_of_keras_it_is_the_plain_perceptron():
     tasks = [models.build(s, (4,), 3) for s in (KERAS | {"init": "lecun", "clip": None}, KERAS | {"name": "mlp"})]
     one, other = (jax.tree.leaves(task.init(jax.random.key(0))) for task in tasks)
     assert all(np.array_equal(a, b) for a, b in zip(one, other, strict=True))
 
 
+@pytest.mark.slow
 def test_samples_outside_the_clipping_range_have_no_gradient():
     task, batch = models.build(KERAS, (4,), 2), (None, jnp.zeros(2, jnp.int32))
     loss, gradient = jax.value_and_grad(lambda z: task.measure(z, batch)["loss"][0])(jnp.array([[0.0, 20], [0, 0]]))
@@ -38,6 +41,7 @@ def test_wrong_settings_are_named(wrong):
         models.build(KERAS | wrong, (4,), 2)
 
 
+@pytest.mark.slow
 def test_adam_adds_eps_before_the_bias_correction():
     tx = local.build({"name": "keras_adam", "learning_rate": 0.1, "b1": 0.9, "b2": 0.999, "eps": 1e-3})
     state, m, v = tx.init(jnp.zeros(1)), 0.0, 0.0

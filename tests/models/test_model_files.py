@@ -96,6 +96,7 @@ def shapes(*words):
     return dict(zip(paths(params), (leaf.shape for leaf in jax.tree.leaves(params)), strict=True))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "name", "shape"),
     [
@@ -114,6 +115,7 @@ def test_a_module_gets_the_sizes_and_the_layout_that_it_needs(words, name, shape
     assert shapes(*words.split())[name] == shape
 
 
+@pytest.mark.slow
 def test_a_run_trains_and_predicts_with_the_code_that_it_had(project, tmp_path, monkeypatch):
     run = distopt.run([*SMALL, "model=./model.py:Net", f"output={tmp_path}"])
     assert run.summary["validation_accuracy_final"] > 0.85
@@ -127,6 +129,7 @@ def test_a_run_trains_and_predicts_with_the_code_that_it_had(project, tmp_path, 
     assert main(["replay", str(run.folder), "--trust-code"]) == 0
 
 
+@pytest.mark.slow
 def test_a_foreign_folder_runs_its_code_only_if_it_is_trusted(tmp_path):
     run = distopt.run([*SMALL, "model=model.py", f"output={tmp_path}"])
     foreign = shutil.copytree(run.folder, tmp_path / "foreign")
@@ -139,6 +142,7 @@ def test_a_foreign_folder_runs_its_code_only_if_it_is_trusted(tmp_path):
     assert distopt.load(foreign, trust_code=True).predict(load_digits().images[:1]) == [0]
 
 
+@pytest.mark.slow
 def test_an_edit_of_an_imported_file_is_other_code_and_another_model(project):
     config = validate(compose(["model=model.py"]))
     before = code_of(config), build(config).problem.model
@@ -148,6 +152,7 @@ def test_an_edit_of_an_imported_file_is_other_code_and_another_model(project):
     assert shapes("model=model.py")["Dense_1/kernel"] == (3, 10)
 
 
+@pytest.mark.slow
 def test_a_file_in_a_package_imports_relatively_and_absolutely(project):
     (package := project / "lab" / "nets").mkdir(parents=True)
     for folder in (package, package.parent):
@@ -196,6 +201,7 @@ def test_a_file_that_cannot_be_imported_says_why(project, source, told):
         shapes("model=bad.py:Net")
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_workers_that_cannot_see_the_files_get_their_sources(project, tmp_path):
     # The driver has built its model when the run's folder appears, and starts Ray after that.
@@ -210,6 +216,7 @@ def test_workers_that_cannot_see_the_files_get_their_sources(project, tmp_path):
     assert command("replay", str(tmp_path / "run"), cwd=tmp_path).stdout.startswith("identical")
 
 
+@pytest.mark.slow
 def test_hydra_shows_the_configuration(project):
     shown = command("run", "model=model.py", "model.width=5", "--cfg", "job", "-p", "model", cwd=project)
     assert "model.py:Net" in shown.stdout, shown.stderr

@@ -19,7 +19,6 @@ from distopt.models.norms import divisor, inverse_root, norm
 from distopt.training.evaluation.evaluator import Evaluator
 from distopt.training.pipeline import statistics
 from tests.launchers.records import center
-from tests.marks import repetition
 
 X = np.random.default_rng(0).normal(3, 2, size=(64, 6)).astype(np.float32)
 Y = (np.arange(64) % 3).astype(np.int32)
@@ -30,6 +29,7 @@ def build(**settings: Any) -> Any:
     return task, *task.init(jax.random.key(0))
 
 
+@pytest.mark.slow
 def test_maxout_takes_the_larger_of_two_pieces() -> None:
     assert maxout(jnp.array([[1.0, 2, -3, -4]])).tolist() == [[2, -3]]
     _, params, _ = build(activation="maxout")
@@ -37,14 +37,8 @@ def test_maxout_takes_the_larger_of_two_pieces() -> None:
     assert params["Dense_1"]["kernel"].shape == (8, 3)
 
 
-#: every activation and every norm at least once
-PAIRS = list(zip(itertools.cycle(ACTIVATIONS), NORMS, strict=False))
-
-
-@pytest.mark.parametrize(
-    ("activation", "norm"),
-    [pair if pair in PAIRS else repetition(*pair) for pair in itertools.product(ACTIVATIONS, NORMS)],
-)
+@pytest.mark.slow
+@pytest.mark.parametrize(("activation", "norm"), list(itertools.product(ACTIVATIONS, NORMS)))
 def test_every_combination_has_a_finite_gradient(activation: str, norm: str) -> None:
     task, params, state = build(activation=activation, norm=norm, dropout=0.5, dropout_input=0.2)
     loss, gradient = jax.value_and_grad(lambda p: task.loss(p, state, (X, Y), jax.random.key(1))[0])(params)
@@ -52,6 +46,7 @@ def test_every_combination_has_a_finite_gradient(activation: str, norm: str) -> 
     assert task.loss(params, state, (X, Y), None)[0] == task.loss(params, state, (X, Y), None)[0]
 
 
+@pytest.mark.slow
 def test_a_compiler_loses_no_part_of_the_gradient_of_maxout() -> None:
     """Of `max`, a few rows lost a third of it; it must be the slope along every axis, so also along their diagonal."""
     task, params, state = build(activation="maxout", norm="batch", hidden=[5, 4])
@@ -69,6 +64,7 @@ def test_dropped_inputs_are_dropped_in_training_only() -> None:
     assert float(task.loss(params, state, (X, Y), None)[0]) == float(plain.loss(params, state, (X, Y), None)[0])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("dropout", [0.0, 0.5])
 def test_statistics_of_a_batch_are_those_of_numpy(dropout: float) -> None:
     """Of the first hidden layer, whose inputs are known; dropout does not reach them."""
@@ -113,6 +109,7 @@ def spread_out(condition: float) -> np.ndarray:
     return (directions * np.geomspace(1, condition, 16)) @ directions.T
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("condition", [1, 10, 1e4])
 def test_roots_are_those_of_the_source_and_with_more_steps_exact(condition: float) -> None:
     covariance = spread_out(condition)
@@ -124,6 +121,7 @@ def test_roots_are_those_of_the_source_and_with_more_steps_exact(condition: floa
     np.testing.assert_allclose(many @ covariance @ many, np.eye(16), atol=1e-3)
 
 
+@pytest.mark.slow
 def test_whitened_groups_are_nearly_uncorrelated() -> None:
     x = np.random.default_rng(1).normal(size=(400, 32)).astype(np.float32)
     x[:, :16] = x[:, :16] @ np.linalg.cholesky(spread_out(4)).T + 7
@@ -139,6 +137,7 @@ def test_whitened_groups_are_nearly_uncorrelated() -> None:
     np.testing.assert_allclose(again, y, atol=2e-2)
 
 
+@pytest.mark.slow
 def test_statistics_of_whitening_are_those_of_the_batches() -> None:
     task, params, state = build(norm="whitening", dropout=0.5)
     found = task.refresh(params, state, (X, Y))
@@ -156,6 +155,7 @@ def test_statistics_of_whitening_are_those_of_the_batches() -> None:
     np.testing.assert_allclose(averaged, np.mean(each, axis=0), rtol=1e-3, atol=1e-4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("momentum", [0.0, 0.5, 0.999])
 def test_the_momentum_of_somebodys_norm_makes_no_difference(momentum: float) -> None:
     class Net(nn.Module):
@@ -175,9 +175,8 @@ RUN = ["workers=4", "epochs=15", "model.norm=batch", "evaluate.points=2", "local
 RUN += ["local.learning_rate=0.05"]
 
 
-@pytest.mark.parametrize(
-    ("norm", "partition"), [("batch", "iid"), repetition("batch", "label"), repetition("whitening", "iid")]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize(("norm", "partition"), [("batch", "iid"), ("batch", "label"), ("whitening", "iid")])
 def test_the_center_is_evaluated_with_statistics_of_its_own(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, norm: str, partition: str
 ) -> None:

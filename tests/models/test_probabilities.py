@@ -14,6 +14,8 @@ from distopt.training.building import build
 from distopt.training.checks import output_range
 from tests.models.faults import list_faults
 
+pytestmark = pytest.mark.slow
+
 
 def clamp(p):
     return jnp.clip(p, 1e-7, 1 - 1e-7)

@@ -93,6 +93,7 @@ def mean_output(model, batch):
 DRAWN = []
 
 
+@pytest.mark.slow
 def test_all_layouts_of_a_loss_share_one_module():
     """Another call of the constructor would draw other constants than a stored run has."""
     DRAWN.clear()

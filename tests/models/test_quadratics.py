@@ -11,7 +11,6 @@ from distopt import datasets, models
 from distopt.errors import ConfigError, DataError
 from distopt.testing import train
 from distopt.training.evaluation.optimum import Known
-from tests.marks import repetition
 from tests.small import SGD, experiment
 
 H, B = np.array([1.0, 2.0, 3.0, 4.0]), np.array([0.0, 1.0, 2.0, 3.0])
@@ -47,6 +46,7 @@ def end(optimizer: str, window: int, rounds: int, settings: dict[str, Any] | Non
     return float(train(built, [0, 1, 2, 3] * rounds).center["x"][0])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("window", "biased"), [(1, 2.0), (5, 1.799330), (20, 1.548544)])
 def test_averaging_ends_where_windows_pull_it(window: int, biased: float) -> None:
     """At Σ Gb / Σ G with G = 1 − (1 − ηh)^λ, which is the optimum for λ = 1 alone."""
@@ -55,6 +55,7 @@ def test_averaging_ends_where_windows_pull_it(window: int, biased: float) -> Non
     assert end("averaging", window, 100) == pytest.approx(biased, abs=2e-6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("optimizer", "settings"),
     [
@@ -79,8 +80,9 @@ def paced(folder: Path, rate: float, periods: int, start: float) -> np.ndarray:
     return 2 - run.evals["distance_to_optimum"].to_numpy()[-15:]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
-    ("rate", "periods", "start", "mean"), [(1e-2, 40, 1.2, 1.227034), repetition(1e-3, 250, 1.2304, 1.230394)]
+    ("rate", "periods", "start", "mean"), [(1e-2, 40, 1.2, 1.227034), (1e-3, 250, 1.2304, 1.230394)]
 )
 def test_asynchronous_sgd_leans_towards_fast_workers(
     tmp_path: Path, rate: float, periods: int, start: float, mean: float
@@ -91,6 +93,7 @@ def test_asynchronous_sgd_leans_towards_fast_workers(
     assert abs(found.mean() - 16 / 13) < 0.4 * rate
 
 
+@pytest.mark.slow
 def test_noise_leaves_the_variance_of_theory() -> None:
     """With gradient noise σ, SGD has in the end in each coordinate the variance ησ² / (h (2 − ηh))."""
     one = {**FOUR, "curvatures": [[2.0] * 4096], "optima": [1.0]}
@@ -113,6 +116,7 @@ def test_noise_leaves_the_variance_of_theory() -> None:
     assert last["distance_to_optimum"] == pytest.approx((4096 * variance) ** 0.5, rel=0.1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rotated", [False, True])
 def test_the_optimum_is_where_the_gradients_cancel(rotated: bool) -> None:
     data, far = known({**FOUR, **DRAWN}, functions=5, dimension=3, rotated=rotated)
@@ -127,6 +131,7 @@ def test_the_optimum_is_where_the_gradients_cancel(rotated: bool) -> None:
     assert away["suboptimality"] == pytest.approx(step @ matrices.mean(axis=0) @ step / 2, rel=1e-4)
 
 
+@pytest.mark.slow
 def test_rotation_keeps_curvatures() -> None:
     drawn = [known({**FOUR, **DRAWN}, functions=3, dimension=4, rotated=each)[0] for each in (False, True)]
     straight, turned = (data.train[0] for data in drawn)
@@ -135,6 +140,7 @@ def test_rotation_keeps_curvatures() -> None:
     assert ((straight >= 0.1) & (straight <= 1)).all()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [1, 4])
 def test_a_run_records_how_far_it_is_and_can_be_replayed(tmp_path: Path, width: int) -> None:
     settings = ["optimizer=downpour", "optimizer.window=2", "steps=25", "model.noise=0.1", "seed=3"]
@@ -151,6 +157,7 @@ def test_a_run_records_how_far_it_is_and_can_be_replayed(tmp_path: Path, width: 
     np.testing.assert_allclose(again.evals["suboptimality"], run.evals["suboptimality"], rtol=near)
 
 
+@pytest.mark.slow
 def test_budgets_may_differ_and_a_target_ends_training(tmp_path: Path) -> None:
     """With three functions for two workers the first has two, and in an epoch twice as many steps."""
     functions = ["dataset.curvatures=[1,2,3]", "dataset.optima=[0,1,2]", "workers=2", "optimizer=synchronous"]
@@ -203,6 +210,7 @@ def test_models_that_do_not_fit_are_refused(model: dict[str, Any], words: str) -
         models.build(settings, (3,), 1, "quadratics")
 
 
+@pytest.mark.slow
 def test_more_workers_than_functions_are_refused(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match=r"workers=5: more shards than the 4 training samples"):
         distopt.run([*SIM, "workers=5", "steps=3", f"output={tmp_path}"])

@@ -14,7 +14,6 @@ from distopt.errors import ConfigError
 from distopt.models.resnet import NORMS, Block
 from distopt.tasks import Task
 from tests.launchers.records import center
-from tests.marks import repetition
 
 
 def build(shape: tuple[int, ...] = (8, 8), classes: int = 5, kind: Any = "classes", **settings: Any) -> Task:
@@ -22,6 +21,7 @@ def build(shape: tuple[int, ...] = (8, 8), classes: int = 5, kind: Any = "classe
     return models.build(defaults | settings, shape, classes, kind)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("norm", NORMS)
 def test_twenty_layers_have_as_many_parameters_as_in_the_paper(norm: str) -> None:
     task = build((32, 32, 3), 10, blocks=[3, 3, 3], width=16, norm=norm)
@@ -30,6 +30,7 @@ def test_twenty_layers_have_as_many_parameters_as_in_the_paper(norm: str) -> Non
     assert bool(state) == (norm == "batch")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("shape", "kind"), [((9, 11), "classes"), ((8, 12, 3), "classes"), ((8, 8, 2), "numbers")])
 @pytest.mark.parametrize("norm", NORMS)
 def test_images_of_any_size_have_an_output_per_class(shape: tuple[int, ...], kind: str, norm: str) -> None:
@@ -40,7 +41,8 @@ def test_images_of_any_size_have_an_output_per_class(shape: tuple[int, ...], kin
     assert jax.tree.structure(after) == jax.tree.structure(state)
 
 
-@pytest.mark.parametrize(("features", "stride"), [repetition(8, 1), (16, 2)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("features", "stride"), [(8, 1), (16, 2)])
 def test_blocks_begin_as_their_shortcuts(features: int, stride: int) -> None:
     x = jax.random.uniform(jax.random.key(0), (2, 5, 5, 8))
     block = Block(features, stride, "group")
@@ -74,11 +76,13 @@ def test_what_makes_no_sense_is_refused(settings: dict[str, Any], told: str) -> 
 RUN = ["model=resnet", "model.width=8", "workers=3", "local.learning_rate=0.01", "evaluate.points=2"]
 
 
+@pytest.mark.slow
 def test_it_learns_the_digits(tmp_path: Path) -> None:
     run = distopt.run([*RUN, "launcher=sim", "optimizer=averaging", "epochs=12", f"output={tmp_path}"])
     assert run.evals["accuracy"].iloc[-1] > 0.9
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("norm", NORMS)
 def test_both_engines_and_a_replay_agree(tmp_path: Path, norm: str) -> None:
     overrides = [*RUN, "epochs=2", f"model.norm={norm}", "optimizer=adag", f"output={tmp_path}"]

@@ -74,6 +74,7 @@ def build(name, shape=(5,), classes=2, example=None, outputs="auto", **settings)
     return models.build(settings, shape, classes, adapter=Adapter(outputs=outputs), example=example)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "end", "outputs"),
     [
@@ -104,6 +105,7 @@ def test_one_output_is_refused_for_three_classes_and_after_a_softmax():
         build("Linen", end="softmax")
 
 
+@pytest.mark.slow
 def test_a_default_of_one_output_stays_and_a_modules_own_loss_comes_first():
     usual = Structure.usual((5,), 2, "classes")
     for example in (Example.of(usual._replace(unchanged=True), (X, Y)), Example.of(usual, (X, Y))):
@@ -114,6 +116,7 @@ def test_a_default_of_one_output_stays_and_a_modules_own_loss_comes_first():
     assert dict(build("Sized", num_classes=1).notes)["loss"] == "binary cross-entropy"
 
 
+@pytest.mark.slow
 def test_a_convolution_with_one_output_gets_the_channels_as_channels():
     task = build("Convolved", shape=(3, 8, 8))
     assert task.initial[0]["Conv_0"]["kernel"].shape == (3, 3, 3, 1)

@@ -10,7 +10,6 @@ import pytest
 from distopt import models
 from distopt.errors import ConfigError
 from distopt.tasks import Task
-from tests.marks import repetition
 
 RNG = np.random.default_rng(0)
 N, D = 9, 30
@@ -37,12 +36,13 @@ def both(settings: dict[str, Any], kind: Any = "classes") -> tuple[Task, Task]:
     return models.build(settings, (D,), classes, kind), models.build(settings, (D,), classes, kind, sparse=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "kind"),
     [
         pytest.param({"name": "logistic", "l2": 0.1}, "classes", id="logistic"),
-        repetition({"name": "linear"}, "numbers", id="linear"),
-        repetition(MLP, "classes", id="mlp"),
+        pytest.param({"name": "linear"}, "numbers", id="linear"),
+        pytest.param(MLP, "classes", id="mlp"),
         pytest.param(MLP | {"norm": "batch", "activation": "maxout"}, "classes", id="batch norm"),
     ],
 )
@@ -68,6 +68,7 @@ def test_sparse_features_are_the_dense_ones(settings: dict[str, Any], kind: Any)
         jax.tree.map(lambda a, b: np.testing.assert_allclose(a, b, rtol=1e-4, atol=1e-6), *fresh)
 
 
+@pytest.mark.slow
 def test_padding_is_no_feature() -> None:
     """Longer padding changes nothing, and neither does a value at an index beyond the last feature."""
     _, task = both({"name": "logistic"})
@@ -79,6 +80,7 @@ def test_padding_is_no_feature() -> None:
     np.testing.assert_array_equal(outputs[3], params["Dense_0"]["bias"])
 
 
+@pytest.mark.slow
 def test_dropped_inputs_are_features_that_are_there() -> None:
     _, task = both(MLP | {"dropout_input": 0.5})
     params, state = jax.jit(task.init)(jax.random.key(0))

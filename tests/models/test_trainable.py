@@ -77,6 +77,7 @@ def test_what_does_not_fit_is_refused(settings: dict[str, Any], shape: tuple[int
         models.build(settings, shape, 10)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings", [MLP, CNN, {"name": "logistic"}], ids=lambda settings: settings["name"])
 def test_the_loss_is_the_cross_entropy_of_the_logits(settings: dict[str, Any]) -> None:
     model = models.build(settings, (8, 8), 5)
@@ -100,6 +101,7 @@ def test_initial_values_depend_on_the_key_alone(settings: dict[str, Any]) -> Non
     assert not all(jax.tree.leaves(different))
 
 
+@pytest.mark.slow
 def test_dropout_acts_in_training_only() -> None:
     model = models.build(MLP | {"hidden": [50], "dropout": 0.5}, (8, 8), 5)
     params, state = model.init(jax.random.key(0))

@@ -4,6 +4,8 @@ import pytest
 
 from tests.models.faults import list_doubts, list_faults
 
+pytestmark = pytest.mark.slow
+
 NET = """
 import flax.linen as nn
 import jax

@@ -13,6 +13,8 @@ from distopt.optimizers.downpour import downpour
 from distopt.optimizers.parts.averaged import averaged
 from distopt.rules import NOBODY, Commits
 
+pytestmark = pytest.mark.slow
+
 SMALL = ["launcher=sim", "model=logistic", "local=sgd", "local.learning_rate=0.3", "workers=3", "epochs=1"]
 
 

@@ -25,6 +25,7 @@ GRADIENTS = [30.0, 60.0, -10.0]  # of three workers
 FEDASYNC = {"mixing": 0.5, "exponent": 1.0, "hinge": 1}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "optimizer",
     [fedbuff(buffer=1, learning_rate=1, exponent=0), ringmaster(threshold=10**6, workers=3)],
@@ -34,11 +35,13 @@ def test_without_buffer_and_threshold_it_is_downpour(optimizer: DistributedOptim
     assert np.array_equal(follow(optimizer, UNEVEN), follow(downpour(), UNEVEN))
 
 
+@pytest.mark.slow
 def test_softsync_that_applies_each_commit_is_downpour_up_to_a_delay_of_1() -> None:
     order = [0, 1] * 6
     assert np.array_equal(follow(softsync(splitting=2, workers=2), order, 2), follow(downpour(), order, 2))
 
 
+@pytest.mark.slow
 def test_delay_adaptive_is_downpour_until_a_commit_is_later_than_n() -> None:
     order = [0, 1, 1, 2, 1, 1, 0]
     ours, theirs = follow(delay_adaptive(), order), follow(downpour(), order)
@@ -47,6 +50,7 @@ def test_delay_adaptive_is_downpour_until_a_commit_is_later_than_n() -> None:
     np.testing.assert_allclose(ours[-1] - ours[-2], 3 / 5 * moved, rtol=1e-4)  # staleness 5
 
 
+@pytest.mark.slow
 def test_fedbuff_moves_by_the_weighted_mean_of_k_commits_and_counts_delays_in_moves() -> None:
     updates = [([0], [0], [[1]]), ([1], [1], [[2]]), ([1], [0], [[4]]), ([0], [2], [[6]])]
     optimizer = fedbuff(buffer=2, learning_rate=0.5, exponent=0.5)
@@ -68,6 +72,7 @@ def test_softsync_divides_by_the_delay() -> None:
     equal(results[7].center, 17 + (8 / 3 + 0) / 2)
 
 
+@pytest.mark.slow
 def test_rennala_takes_a_batch_at_one_center_whoever_computes_it() -> None:
     """Without noise every window at one center is the same, so that each move is a step of one worker alone."""
     path = centers("rennala", [0, 1, 1, 2, 0, 0, 1, 2, 1, 1, 2, 0], window=2, settings={"batch": 2})
@@ -77,6 +82,7 @@ def test_rennala_takes_a_batch_at_one_center_whoever_computes_it() -> None:
     np.testing.assert_allclose(moves, alone[: len(moves)], rtol=1e-4)
 
 
+@pytest.mark.slow
 def test_rennala_drops_what_was_computed_at_an_earlier_center() -> None:
     optimizer = rennala(batch=None, workers=2)  # S = 2
     path, rows = served(optimizer, array(10), (0, 2), (0, 4), (1, 100), (1, 1), (0, 3))
@@ -84,6 +90,7 @@ def test_rennala_drops_what_was_computed_at_an_earlier_center() -> None:
     equal(path, 10, 13, 13, 13, 15)
 
 
+@pytest.mark.slow
 def test_a_round_of_rennala_is_a_synchronous_update_but_the_next_one_has_begun() -> None:
     rounds = [(k, g) for _ in range(2) for k, g in enumerate(GRADIENTS)]
     deltas = [(k, -0.1 * g) for k, g in rounds]
@@ -96,6 +103,7 @@ def test_a_round_of_rennala_is_a_synchronous_update_but_the_next_one_has_begun()
     assert path[5] == path[2]
 
 
+@pytest.mark.slow
 def test_a_round_of_fedbuff_is_an_average_but_the_next_one_has_begun() -> None:
     ends = [(k, 10 + g) for k, g in enumerate(GRADIENTS)]
     path, rows = served(
@@ -107,6 +115,7 @@ def test_a_round_of_fedbuff_is_an_average_but_the_next_one_has_begun() -> None:
     np.testing.assert_allclose(path[5], path[2] + (30 / 2 + 60 / 2 - 10) / 3, rtol=1e-6)
 
 
+@pytest.mark.slow
 def test_rennala_with_batch_1_is_ringmaster_with_threshold_1() -> None:
     commits = [(worker, float(i)) for i, worker in enumerate(UNEVEN)]
     one, other = (
@@ -123,6 +132,7 @@ def test_ringmaster_counts_delays_in_commits_applied() -> None:
     equal(path, 11, 13, 13, 17, 25)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("commits", "center"), [(3, 10 + 1.5), (4, 10 + 2), (5, 10 + 2.5)])
 def test_what_waits_in_a_buffer_is_applied_when_training_is_over(commits: int, center: float) -> None:
     """K = 4 commits of 1 with the weight 1/2 each, in full buffers or not."""
@@ -136,6 +146,7 @@ def test_what_waits_in_a_buffer_is_applied_when_training_is_over(commits: int, c
         assert it.version == commits + (commits != 4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("weighting", "weights"),
     [("constant", [1, 1, 1]), ("polynomial", [1, 1 / 2, 1 / 4]), ("hinge", [1, 1, 1 / 3])],
@@ -148,6 +159,7 @@ def test_fedasync_mixes_by_staleness(weighting: str, weights: list[float]) -> No
         equal(update.center, center)
 
 
+@pytest.mark.slow
 def test_fedasync_that_forgets_everything_keeps_the_last_writer() -> None:
     optimizer = fedasync(weighting="constant", **FEDASYNC | {"mixing": 1})
     (update,) = server(optimizer, array(10, 20), ([0], [5], [[3, 4]]))
@@ -161,6 +173,7 @@ def test_the_proximal_term_draws_back_to_the_start_of_the_window() -> None:
     assert fedasync(weighting="constant", proximal=0, **FEDASYNC).worker.steps.correct is None
 
 
+@pytest.mark.slow
 def test_a_strong_proximal_term_keeps_workers_near_the_center() -> None:
     """On ½ h x² with step size η the window's gain is G = h (1 − (1 − η (h + ρ))^λ) / (h + ρ)."""
     quadratic = {"name": "quadratic", "start": [1.0, -1.0], "curvatures": [1.0, 2.0], "noise": 0.0}
@@ -171,6 +184,7 @@ def test_a_strong_proximal_term_keeps_workers_near_the_center() -> None:
     np.testing.assert_allclose(moved[1], (1 - gain) * moved[0], rtol=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("optimizer", "accepted"),
     [(fedbuff(buffer=2, learning_rate=1, exponent=1), [1, 1, 1, 1, 1]), (rennala(batch=2, workers=3), [1, 1, 0, 1, 1])],

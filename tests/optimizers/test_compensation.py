@@ -18,11 +18,13 @@ ELASTIC = {"rho": 5.0, "elastic_learning_rate": 0.04}
 CONSTANT: dict[str, Any] = {"compensation": 0.0, "adaptive": False, "decay": 0.95, "eps": 1e-7}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("optimizer", "settings"), [("dcasgd", CONSTANT), ("dana", {"momentum": 0.0})])
 def test_without_compensation_and_momentum_it_is_downpour(optimizer: str, settings: dict[str, Any]) -> None:
     np.testing.assert_allclose(centers(optimizer, settings=settings), centers("downpour"), rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_dana_with_one_worker_is_nesterov() -> None:
     inner = SGD | {"name": "nesterov", "momentum": 0.8}
     alone = centers("sequential", [0] * 12, workers=1, local=inner)
@@ -39,6 +41,7 @@ def test_dana_keeps_momentum_in_the_worker() -> None:
     equal(rule.commit(still, velocity)[0], 4 + 0.5 * (0.5 * 4 + 4))
 
 
+@pytest.mark.slow
 def test_dcasgd_compensates_exactly_where_the_squared_gradient_is_the_curvature() -> None:
     """f(θ) = θ²/2 has gradient θ and curvature 1: at a pull of 1 the compensated gradient is that of the center."""
     optimizer = dcasgd(local=optax.sgd(0.5), **CONSTANT | {"compensation": 1.0})
@@ -47,6 +50,7 @@ def test_dcasgd_compensates_exactly_where_the_squared_gradient_is_the_curvature(
     equal(second.center, 0.5 - 0.5 * 0.5)
 
 
+@pytest.mark.slow
 def test_adaptive_dcasgd_divides_by_the_root_mean_square() -> None:
     settings = CONSTANT | {"compensation": 0.5, "adaptive": True, "decay": 0.75, "eps": 1.0}
     first, second = server(dcasgd(local=optax.sgd(0.1), **settings), array(1), ([0], [0], [[4]]), ([1], [1], [[2]]))
@@ -55,11 +59,13 @@ def test_adaptive_dcasgd_divides_by_the_root_mean_square() -> None:
     equal(second.center, 0.6 - 0.1 * (2 + 0.5 / (square + 1) ** 0.5 * 4 * (0.6 - 1)))
 
 
+@pytest.mark.slow
 def test_gap_aware_without_staleness_is_downpour() -> None:
     optimizer = gap_aware(decay=0.9, eps=1e-12)
     assert np.array_equal(follow(optimizer, [0] * 6, workers=1), follow(downpour(), [0] * 6, workers=1))
 
 
+@pytest.mark.slow
 def test_gap_aware_halves_a_commit_when_the_center_moved_by_a_usual_one() -> None:
     (_, update) = server(gap_aware(decay=0.999, eps=1e-12), array(10, 5), ([0], [0], [[2, 0]]), ([1], [1], [[-2, 1]]))
     np.testing.assert_allclose(update.center, [12 - 2 / 2, 5 + 1], rtol=1e-4)
@@ -67,6 +73,7 @@ def test_gap_aware_halves_a_commit_when_the_center_moved_by_a_usual_one() -> Non
     np.testing.assert_allclose(scales, [0.5, 0.75], rtol=1e-4)
 
 
+@pytest.mark.slow
 def test_gap_aware_does_not_depend_on_the_size_of_steps() -> None:
     def scales(size: float) -> list[Any]:
         updates = [([k], [0], [[size * (i - 2)]]) for i, k in enumerate([0, 1, 2, 2, 0])]
@@ -77,6 +84,7 @@ def test_gap_aware_does_not_depend_on_the_size_of_steps() -> None:
     assert min(scales(1)) < 0.9
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("synchronous", "twin", "order"), [(True, "easgd", [0, 1, 2] * 6), (False, "aeasgd", UNEVEN)])
 def test_eamsgd_without_momentum_is_elastic_averaging(synchronous: bool, twin: str, order: list[int]) -> None:
     settings = ELASTIC | {"momentum": 0.0, "synchronous": synchronous}
@@ -84,6 +92,7 @@ def test_eamsgd_without_momentum_is_elastic_averaging(synchronous: bool, twin: s
     np.testing.assert_allclose(centers("eamsgd", order, window=3, settings=settings), plain, rtol=1e-6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("synchronous", "order"), [(True, [0, 1, 2] * 6), (False, UNEVEN)])
 def test_eamsgd_follows_the_paper(synchronous: bool, order: list[int]) -> None:
     """The paper's form, which keeps xᵏ and looks ahead for the gradient, in NumPy."""

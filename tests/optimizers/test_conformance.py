@@ -10,6 +10,8 @@ import pytest
 
 import distopt
 
+pytestmark = pytest.mark.slow
+
 CASES = json.loads((Path(__file__).parents[1] / "data" / "rules.json").read_text())
 NAMES = {"sgd_sync": "synchronous"}
 

@@ -13,7 +13,6 @@ from distopt import config, optimizers
 from distopt.optimizers import GIVEN, LAUNCHER_SETTINGS
 from distopt.runs.results import Run
 from distopt.testing import check
-from tests.marks import mark_repetitions
 from tests.optimizers.defaults import from_yaml
 
 #: optimizer -> settings that suit three workers on small problems, besides those of its YAML
@@ -80,6 +79,7 @@ def test_every_optimizer_has_a_row() -> None:
     assert set(TABLE) == set(config.choices("optimizer"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", TABLE)
 def test_contract(name: str) -> None:
     check(optimizers.factory(name), **from_yaml(name) | TABLE[name])
@@ -97,7 +97,7 @@ def test_it_says_what_it_commits(name: str) -> None:
     assert built.worker.sends is not None or built.peers is not None
 
 
-@pytest.fixture(scope="module", params=mark_repetitions(TABLE, ["easgd", "adag", "rennala", "gem"]))
+@pytest.fixture(scope="module", params=TABLE)
 def runs(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> list[Run]:
     """An optimizer's runs with the seeds 0, 0 and 1: some four hundred samples per worker on the digits."""
     name, output = request.param, tmp_path_factory.mktemp(request.param)
@@ -113,6 +113,7 @@ def center(run: Run) -> dict[str, bytes]:
         return {key: array.tobytes() for key, array in arrays.items()}
 
 
+@pytest.mark.slow
 def test_loss_falls_on_digits(runs: list[Run]) -> None:
     for run in runs:
         loss = run.evals.loc[run.evals["split"] == "validation", "loss"].to_numpy()
@@ -120,6 +121,7 @@ def test_loss_falls_on_digits(runs: list[Run]) -> None:
         assert loss[-1] < 0.95 * loss[0]
 
 
+@pytest.mark.slow
 def test_the_seed_decides_every_bit(runs: list[Run]) -> None:
     first, again, other = runs
     assert center(first) == center(again)

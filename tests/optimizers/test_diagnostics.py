@@ -17,6 +17,7 @@ from tests.small import SGD, UNEVEN, experiment
 CENTER, PULLED, COMMIT = [1.0, 2.0], [0.0, 2.0], [3.0, 4.0]  # the center moved along (1, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "expected"),
     [
@@ -39,6 +40,7 @@ def test_the_cosine_of_commit_and_progress(kind: str, expected: float) -> None:
     np.testing.assert_array_equal(update.center, plain.center)
 
 
+@pytest.mark.slow
 def test_it_is_recorded_for_compressed_commits_too_and_changes_no_bit() -> None:
     built = experiment("downpour", workers=3, settings={"server": None})
     watched = diagnostics.observed(built.method.optimizer, ["progress"])

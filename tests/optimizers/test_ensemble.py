@@ -24,6 +24,7 @@ def trained(optimizer: str, workers: int) -> Trained:
     return train(experiment(optimizer, workers=workers, local=ADAM, **LOGISTIC), [*range(workers)] * 4)
 
 
+@pytest.mark.slow
 def test_one_member_is_sequential_training() -> None:
     alone, sequential = trained("ensemble", 1), trained("sequential", 1)
     for name, leaf in sequential.center.items():
@@ -34,6 +35,7 @@ def test_one_member_is_sequential_training() -> None:
         assert one["accuracy"] == one["mean_logits_accuracy"] == one["best_member_accuracy"] == other["accuracy"]
 
 
+@pytest.mark.slow
 def test_members_with_the_same_data_and_noise_are_identical() -> None:
     """An exact function is the same data for all, whatever the order of the commits."""
     members = train(experiment("ensemble", workers=3, window=2), [2, 0, 1, 1, 2, 0]).center["x"]
@@ -41,6 +43,7 @@ def test_members_with_the_same_data_and_noise_are_identical() -> None:
     assert (members == members[0]).all()
 
 
+@pytest.mark.slow
 def test_members_are_the_workers_of_an_elastic_method_without_elasticity() -> None:
     free = {"rho": 0.0, "elastic_learning_rate": 0.1}
     noisy = {"name": "booth", "start": [-2.0, 3.0], "noise": 1.0}
@@ -60,6 +63,7 @@ def test_a_function_has_no_probabilities_the_best_member_counts() -> None:
     )
 
 
+@pytest.mark.slow
 def test_the_ensemble_predicts_the_mean_of_probabilities() -> None:
     built = experiment("ensemble", workers=3, **LOGISTIC)
     data, replica = blobs(), Replica(built)
@@ -83,6 +87,7 @@ def test_the_ensemble_predicts_the_mean_of_probabilities() -> None:
     assert len(set(each[:, 1])) > 1
 
 
+@pytest.mark.slow
 def test_a_member_that_is_not_finite_is_not_kept() -> None:
     rule = ensemble().server
     center = array(1, 2)

@@ -21,6 +21,7 @@ ROUNDS = [0, 1, 2] * 8
 ELASTIC = {"rho": 5.0, "elastic_learning_rate": 0.03}
 
 
+@pytest.mark.slow
 def test_agn_with_window_1_is_downpour() -> None:
     assert np.array_equal(centers("agn"), centers("downpour"))
 
@@ -29,11 +30,13 @@ def test_agn_divides_longer_windows() -> None:
     assert not np.allclose(centers("agn", window=3), centers("downpour", window=3), rtol=1e-3)
 
 
+@pytest.mark.slow
 def test_adag_with_a_huge_gamma_is_agn() -> None:
     adag = centers("adag", window=3, settings={"gamma": 1e30})
     np.testing.assert_allclose(adag, centers("agn", window=3), rtol=1e-6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("placement", ["server", "message"])  # at the worker its own last commit is what moved
 def test_adag_without_staleness_is_agn(placement: str) -> None:
     settings = {"gamma": 1e-6, "placement": placement}
@@ -41,12 +44,14 @@ def test_adag_without_staleness_is_agn(placement: str) -> None:
     np.testing.assert_allclose(adag, centers("agn", [0] * 10, workers=1, window=3), rtol=1e-6)
 
 
+@pytest.mark.slow
 def test_adag_with_a_tiny_gamma_freezes_what_moved() -> None:
     start, first, second, third = centers("adag", [0, 1, 2], settings={"gamma": 1e-12})
     assert not np.allclose(start, first, rtol=1e-3)
     np.testing.assert_allclose([second, third], [first, first], rtol=1e-6)
 
 
+@pytest.mark.slow
 def test_dynsgd_in_round_robin_is_downpour_at_one_nth_of_the_rate() -> None:
     """Both follow θ̃(t+1) = θ̃(t) − (η/n) ∇f(θ̃(t+1−n)), once every worker has pulled."""
 
@@ -60,6 +65,7 @@ def test_dynsgd_in_round_robin_is_downpour_at_one_nth_of_the_rate() -> None:
         np.testing.assert_allclose(trajectory[4:], steps(trajectory, slower["learning_rate"]), rtol=1e-4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("local", [SGD, ADAM], ids=["sgd", "adam"])
 @pytest.mark.parametrize(
     ("optimizer", "window"), [("downpour", 4), ("dynsgd", 4), ("averaging", 4), ("synchronous", 1)]
@@ -69,6 +75,7 @@ def test_one_worker_alone_is_sequential(optimizer: str, window: int, local: dict
     np.testing.assert_allclose(centers(optimizer, **options), centers("sequential", **options), rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_the_window_of_sequential_only_sets_how_often_the_center_is_updated() -> None:
     one = centers("sequential", [0] * 12, workers=1, local=ADAM)
     four = centers("sequential", [0] * 3, workers=1, local=ADAM, window=4)
@@ -81,6 +88,7 @@ LEFT = (1 - 0.01 * np.array([1.0, 10.0])) ** 7
 """What seven steps with the learning rate 0.01 leave of the coordinates of curvature 1 and 10."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("optimizer", "workers", "factor"),
     [("downpour", 1, LEFT), ("averaging", 3, LEFT), ("agn", 1, 1 - (1 - LEFT) / 7)],
@@ -93,6 +101,7 @@ def test_on_a_quadratic_each_update_contracts_by_a_known_factor(
     np.testing.assert_allclose(actual, factor ** np.arange(6)[:, None], rtol=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("local", [SGD, ADAM], ids=["sgd", "adam"])
 def test_synchronous_is_sequential_on_the_union_of_the_batches(local: dict[str, Any]) -> None:
     """Three shards of 8 are 24 samples, and every batch is a whole shard."""
@@ -107,12 +116,14 @@ def test_synchronous_is_sequential_on_the_union_of_the_batches(local: dict[str, 
 SHARDS: dict[str, Any] = {"workers": 3, "batch_size": 4, "model": LOGISTIC, "data": blobs(24)}
 
 
+@pytest.mark.slow
 def test_averaging_after_every_sgd_step_is_synchronous() -> None:
     averaged, synchronous = (train(experiment(name, **SHARDS), ROUNDS) for name in ("averaging", "synchronous"))
     np.testing.assert_allclose(averaged.losses, synchronous.losses, rtol=1e-5)
     assert averaged.losses[-1] < averaged.losses[0]
 
 
+@pytest.mark.slow
 def test_averaging_after_every_adam_step_is_not_synchronous() -> None:
     """The mean of steps that are each scaled to its own gradients is not the step of the mean gradient."""
     options = SHARDS | {"local": ADAM}
@@ -121,6 +132,7 @@ def test_averaging_after_every_adam_step_is_not_synchronous() -> None:
     assert not np.allclose(averaged.losses[1:], synchronous.losses[1:], rtol=1e-3)
 
 
+@pytest.mark.slow
 def test_agn_behind_a_barrier_is_averaging_with_a_server_learning_rate_of_1_over_the_window() -> None:
     options = SHARDS | {"window": 4}
     averaging = experiment("slowmo", settings={"momentum": 0.0, "learning_rate": 1 / 4}, **options)
@@ -129,17 +141,20 @@ def test_agn_behind_a_barrier_is_averaging_with_a_server_learning_rate_of_1_over
     np.testing.assert_allclose(ours.losses, theirs.losses, rtol=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("optimizer", "order"), [("easgd", ROUNDS), ("aeasgd", UNEVEN)])
 def test_elastic_averaging_without_elasticity_leaves_the_center_alone(optimizer: str, order: list[int]) -> None:
     still = centers(optimizer, order, settings=ELASTIC | {"rho": 0.0})
     assert np.array_equal(still, np.broadcast_to(still[0], still.shape))
 
 
+@pytest.mark.slow
 def test_easgd_and_aeasgd_agree_for_one_worker() -> None:
     options = {"order": [0] * 10, "workers": 1, "window": 3, "settings": ELASTIC}
     assert np.array_equal(centers("easgd", **options), centers("aeasgd", **options))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("optimizer", "groups"),
     [(aeasgd(**ELASTIC), [[2], [0], [0], [1], [2]]), (easgd(**ELASTIC), [[0, 1, 2]] * 3)],
@@ -173,6 +188,7 @@ def exchanged(optimizer: DistributedOptimizer, x: np.ndarray, center: Any) -> tu
 WHERE = np.random.default_rng(0).normal(size=(4, 3)).astype(np.float32)
 
 
+@pytest.mark.slow
 def test_without_gradients_an_elastic_exchange_contracts_by_known_factors() -> None:
     n, alpha, center = len(WHERE), 0.15, jnp.ones(3)
     x, moved = exchanged(easgd(rho=3, elastic_learning_rate=alpha / 3), WHERE, center)
@@ -187,6 +203,7 @@ def test_where_workers_and_center_are_equal_an_elastic_exchange_moves_nobody() -
     assert np.array_equal(center, WHERE[0])
 
 
+@pytest.mark.slow
 def test_full_elasticity_swaps_worker_and_center() -> None:
     x, center = exchanged(aeasgd(rho=1, elastic_learning_rate=1), WHERE[:1], jnp.ones(3))
     np.testing.assert_allclose(center, WHERE[0], rtol=1e-6)

@@ -27,6 +27,7 @@ def cut(count: int, pattern: str = "sequential", blend: float = 0.0, overlap: in
     return {"count": count, "pattern": pattern, "blend": blend, "overlap": overlap}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("strided", [False, True])
 @pytest.mark.parametrize("count", [1, 2, 5])
 def test_fragments_of_equal_size_make_the_tree(count: int, strided: bool) -> None:
@@ -42,6 +43,7 @@ def test_one_fragment_is_the_plain_rule() -> None:
     assert fragmented(plain, 5, **cut(1)) is plain
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("blend", "overlap"), [(0.0, 0), (0.5, 0), (0.0, 2), (0.5, 2)])
 def test_each_fragment_has_windows_and_an_outer_momentum_of_its_own(blend: float, overlap: int) -> None:
     """Coordinates of a quadratic do not know of each other: each is trained as if it were alone, in its own phase."""
@@ -68,6 +70,7 @@ def test_each_fragment_has_windows_and_an_outer_momentum_of_its_own(blend: float
         np.testing.assert_allclose(found[:, p], expected, rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_workers_are_drawn_back_to_the_center_not_to_where_a_window_began() -> None:
     pull = 20.0
     settings: dict[str, object] = {"proximal": pull}
@@ -101,6 +104,7 @@ def test_rules_that_do_not_send_updates_alone_are_refused(optimizer: str) -> Non
         experiment(optimizer, settings=settings, fragments=cut(2), workers=4)
 
 
+@pytest.mark.slow
 def test_a_last_window_that_an_overlap_covers_changes_nothing() -> None:
     run = experiment("agn", window=4, model=SLOPE, workers=1, fragments=cut(1, overlap=2), batch_size=1, steps=6)
     found = path(train(run, [0, 0]))
@@ -138,6 +142,7 @@ def test_a_run_too_short_to_exchange_all_fragments_is_warned_of() -> None:
     assert warnings_of(enough) == []
 
 
+@pytest.mark.slow
 def test_steps_hide_what_an_exchange_takes(tmp_path: Path) -> None:
     """On a slow line a window of 10 steps of 10 ms and an exchange of 60 ms take 160 ms, and 100 ms with an overlap."""
     line = ["cluster.network.up.latency_s=0.03", "cluster.network.down.latency_s=0.03", "cluster.server.seconds=0"]
@@ -161,6 +166,7 @@ def test_steps_hide_what_an_exchange_takes(tmp_path: Path) -> None:
     assert taken[0] - taken[8] == pytest.approx(10 * 0.06)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "words"),
     [
@@ -178,6 +184,7 @@ def test_what_does_not_go_with_fragments_is_refused(settings: list[str], words: 
         distopt.run(["launcher=sim", "optimizer=diloco", "optimizer.window=10", *settings])
 
 
+@pytest.mark.slow
 def test_each_fragment_is_compressed_with_a_residual_of_its_own() -> None:
     """Top-1 of two numbers: what a fragment's commit leaves out arrives at its next turn, and at no other's."""
     rules = fragmented(diloco(learning_rate=1, momentum=0), 1, **cut(2), encoder=(topk(share=0.5, count=None), True))
@@ -194,6 +201,7 @@ def test_each_fragment_is_compressed_with_a_residual_of_its_own() -> None:
     assert centers == [[3, 0, 0, 0], [3, 0, 0, 5], [3, 1, 0, 5], [3, 1, 2, 5]]
 
 
+@pytest.mark.slow
 def test_quantized_fragments_send_a_quarter_and_train_as_well(tmp_path: Path) -> None:
     task = ["launcher=sim", "optimizer=diloco", "optimizer.window=4", "fragments.count=2", f"output={tmp_path}"]
     exact, quantized = (distopt.run([*task, f"compression={name}"]) for name in ("none", "int8"))

@@ -76,6 +76,7 @@ def test_dynsgd_divides_by_staleness_plus_one() -> None:
     equal(second.center, 11 + 2 / (3 + 1), 18 + 8 / (3 + 1))
 
 
+@pytest.mark.slow
 def test_adag_damps_each_weight_by_how_far_it_moved_since_the_pull() -> None:
     first, second, third = server(
         adag(gamma=4.0), array(1, 10), ([0], [0], [[2, 0]]), ([1], [1], [[2, 6]]), ([1], [0], [[1, 1]])
@@ -95,6 +96,7 @@ def test_averaging_replaces_the_center_by_the_mean() -> None:
     equal(update.center, (1 + 3) / 2, (2 - 4) / 2)
 
 
+@pytest.mark.slow
 def test_easgd_pulls_center_and_workers_together_from_the_same_old_center() -> None:
     (update,) = server(easgd(rho=5, elastic_learning_rate=0.02), array(1, 0), ([0, 1], [0, 0], [[3, 1], [-4, 2]]))
     # α = 5 · 0.02 = 0.1;  E⁰ = 0.1 ([3, 1] − [1, 0]),  E¹ = 0.1 ([−4, 2] − [1, 0])
@@ -102,6 +104,7 @@ def test_easgd_pulls_center_and_workers_together_from_the_same_old_center() -> N
     equal(update.center, 1 + 0.2 - 0.5, 0 + 0.1 + 0.2)
 
 
+@pytest.mark.slow
 def test_aeasgd_meets_the_center_that_the_last_exchange_left() -> None:
     first, second = server(aeasgd(rho=5, elastic_learning_rate=0.02), array(1), ([0], [0], [[3]]), ([1], [1], [[-4]]))
     equal(first.center, 1 + 0.1 * (3 - 1))

@@ -8,6 +8,8 @@ from distopt.training.building import build
 from distopt.training.checks.warnings import warnings_of
 from tests.clients.tools import trained
 
+pytestmark = pytest.mark.slow
+
 # The last worker pulls towards 30, and the others towards 1.
 TASK = """model=quadratics dataset=quadratics dataset.optima=[1,1,1,30] dataset.curvatures=[1,1,1,1] batch_size=1
     local=sgd local.learning_rate=0.03 steps=200 optimizer.window=1 evaluate.points=1 evaluate.replicas=false"""

@@ -8,6 +8,8 @@ import pytest
 from distopt.optimizers.parts import PARAMETERS, in_rounds, neighbours, weighted
 from distopt.rules import Commits, Links
 
+pytestmark = pytest.mark.slow
+
 WORKERS, PRESENT = 24, np.array([0, *range(2, 22)], np.int32)
 
 

@@ -23,7 +23,6 @@ from distopt.rules import DistributedOptimizer, Meetings
 from distopt.topologies import Topology, from_edges
 from distopt.training import building
 from distopt.training.checks.warnings import warnings_of
-from tests.marks import mark_repetitions, repetition
 from tests.optimizers.exchanges import build_rules
 from tests.optimizers.peers import drawn, graph, rounds, steps, still
 from tests.small import blobs, experiment
@@ -50,6 +49,7 @@ def averaged(updates: Any, number: int, start: Any = 0.0, every: int = 1) -> np.
     return np.array(where)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("optimizer", "ends", "mean"),
     [
@@ -66,6 +66,7 @@ def test_with_a_constant_rate_dpsgd_ends_beside_the_optimum(
     close(where.mean(), mean, 5e-7)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "optimizer",
     [
@@ -83,6 +84,7 @@ def test_where_everybody_hears_everybody_it_is_averaging_from_any_start(optimize
     close(found, averaged(steps(0.1), 10, start))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "optimizer", [d2(), exact_diffusion(), gradient_tracking()], ids=["d2", "exact_diffusion", "gradient_tracking"]
 )
@@ -95,19 +97,21 @@ def test_from_equal_starts_corrections_make_an_average_over_everybody_no_other(o
         close(found, expected)
 
 
+@pytest.mark.slow
 def test_cta_differs_from_averaging_by_the_last_steps() -> None:
     found = rounds(CTA, graph("complete", 4), steps(0.1), 10)
     close(found.where[-1] - found.moved[-1], found.where[-2].mean())
     assert np.ptp(found.where[-1]) > 0.01
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "optimizer",
     [
         ATC,
-        repetition(CTA),
+        CTA,
         choco(gamma=0.0, order="paper", encoder=SIGN),
-        repetition(choco(gamma=0.0, order="code", encoder=SIGN)),
+        choco(gamma=0.0, order="code", encoder=SIGN),
     ],
 )
 def test_where_nobody_hears_anybody_each_trains_alone(optimizer: DistributedOptimizer) -> None:
@@ -129,25 +133,25 @@ CONSERVING = {
 }
 
 
-@pytest.mark.parametrize(
-    "name", mark_repetitions(CONSERVING, ["cta", "d2", "gradient_tracking", "gossip_pga", "choco, paper"])
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", CONSERVING)
 def test_the_mean_moves_by_local_steps_alone(name: str) -> None:
     found = rounds(CONSERVING[name], graph("path", 5), drawn, 25)
     close(np.diff(found.where.mean(axis=1)), found.moved.mean(axis=1), 1e-10)
     assert np.ptp(found.where[-1]) > 0.01
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "topology"),
     [
         ("atc", "exponential"),
         ("exact_diffusion", "one_peer"),
-        repetition("gradient_tracking", "pairs"),
-        repetition("cta", "one_peer"),
-        repetition("sgp", "pairs"),
-        repetition("gossip_pga", "exponential"),
-        repetition("gradient_tracking", "exponential"),
+        ("gradient_tracking", "pairs"),
+        ("cta", "one_peer"),
+        ("sgp", "pairs"),
+        ("gossip_pga", "exponential"),
+        ("gradient_tracking", "exponential"),
     ],
 )
 def test_so_it_does_in_graphs_that_are_directed_or_change(name: str, topology: str) -> None:
@@ -155,14 +159,15 @@ def test_so_it_does_in_graphs_that_are_directed_or_change(name: str, topology: s
     close(np.diff(found.where.mean(axis=1)), found.moved.mean(axis=1), 1e-10)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("optimizer", "topology"),
     [
         (d2(), "path"),
         (exact_diffusion(), "ring"),
-        repetition(exact_diffusion(), "one_peer"),
+        (exact_diffusion(), "one_peer"),
         (gradient_tracking(), "ring"),
-        repetition(gradient_tracking(), "exponential"),
+        (gradient_tracking(), "exponential"),
     ],
 )
 def test_corrections_end_at_the_optimum_of_unequal_data(optimizer: DistributedOptimizer, topology: str) -> None:
@@ -171,12 +176,14 @@ def test_corrections_end_at_the_optimum_of_unequal_data(optimizer: DistributedOp
     close(found.moved[-1], [-0.2, -0.2, 0.0, 0.4], 1e-9)  # each alone would go on
 
 
+@pytest.mark.slow
 def test_d2_and_exact_diffusion_end_with_corrections_that_undo_the_steps() -> None:
     for optimizer in (d2(), exact_diffusion()):
         found = rounds(optimizer, graph("path", 4), steps(0.1), 1500)
         close(found.states[:, 0], -found.moved[-1], 1e-9)
 
 
+@pytest.mark.slow
 def test_d2_is_the_recursion_of_two_steps() -> None:
     topology, u = graph("path", 4), steps(0.1)
     w = topology.weights()
@@ -186,6 +193,7 @@ def test_d2_is_the_recursion_of_two_steps() -> None:
     close(rounds(d2(), topology, u, 9).where, x)
 
 
+@pytest.mark.slow
 def test_tracked_vectors_sum_to_the_last_steps_and_are_stable_on_a_hypercube() -> None:
     found = rounds(gradient_tracking(), graph("hypercube", 8), drawn, 9)
     close(found.states.mean.sum(), found.moved[-1].sum(), 1e-10)
@@ -195,7 +203,8 @@ def test_tracked_vectors_sum_to_the_last_steps_and_are_stable_on_a_hypercube() -
     close(ends, (h * b).sum() / h.sum(), 1e-9)
 
 
-@pytest.mark.parametrize("optimizer", [d2(), repetition(exact_diffusion()), gradient_tracking()])
+@pytest.mark.slow
+@pytest.mark.parametrize("optimizer", [d2(), exact_diffusion(), gradient_tracking()])
 def test_who_leaves_is_heard_as_if_its_last_update_were_repeated(optimizer: DistributedOptimizer) -> None:
     found = rounds(optimizer, graph("path", 4), steps(0.1), 2500, until=[2500, 2500, 2500, 200])
     last = found.moved[199, 3]
@@ -204,6 +213,7 @@ def test_who_leaves_is_heard_as_if_its_last_update_were_repeated(optimizer: Dist
     assert abs(last) > 0.01
 
 
+@pytest.mark.slow
 def test_push_sum_corrects_for_what_a_worker_hears_too_much() -> None:
     found = rounds(sgp(overlap=0), IRREGULAR, still, 200, APART)
     close(found.where[-1], np.mean(APART), 1e-9)
@@ -211,6 +221,7 @@ def test_push_sum_corrects_for_what_a_worker_hears_too_much() -> None:
     assert np.ptp(rounds(ATC, IRREGULAR, still, 200, APART).where[-1]) > 0.1
 
 
+@pytest.mark.slow
 def test_late_messages_keep_the_sums_with_what_is_on_its_way() -> None:
     found = rounds(sgp(overlap=1), IRREGULAR, still, 300, APART)
     close(found.states.w, 0.64 * np.array([1, 0.5, 1, 1.5]), 1e-9)
@@ -220,20 +231,23 @@ def test_late_messages_keep_the_sums_with_what_is_on_its_way() -> None:
     close(found.states.w.sum() + away.sum(), 4.0, 1e-9)
 
 
-@pytest.mark.parametrize("overlap", [repetition(1), 3])
+@pytest.mark.slow
+@pytest.mark.parametrize("overlap", [1, 3])
 def test_with_late_messages_x_moves_by_local_steps_alone(overlap: int) -> None:
     found = rounds(sgp(overlap=overlap), graph("ring", 5), drawn, 7)
     away = found.server.sent.x[:, :, 0] * (1 - 1 / 3)  # a worker keeps a third
     close(found.states.x.sum() + away.sum(), found.moved.sum(), 1e-10)
 
 
+@pytest.mark.slow
 def test_where_rows_sum_to_1_push_sum_is_dpsgd() -> None:
     found, expected = (rounds(each, graph("one_peer", 4), steps(0.1), 9) for each in (sgp(overlap=0), ATC))
     close(found.where, expected.where)
     assert (found.states.w == 1).all()
 
 
-@pytest.mark.parametrize("optimizer", [repetition(ATC), sgp(overlap=0)])
+@pytest.mark.slow
+@pytest.mark.parametrize("optimizer", [ATC, sgp(overlap=0)])
 def test_one_peer_after_the_other_gives_the_mean_after_three_rounds_of_eight(optimizer: DistributedOptimizer) -> None:
     start = np.random.default_rng(0).normal(size=8)
     found = rounds(optimizer, graph("one_peer", 8), still, 3, start).where
@@ -241,15 +255,17 @@ def test_one_peer_after_the_other_gives_the_mean_after_three_rounds_of_eight(opt
     assert np.ptp(found[-2]) > 0.1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("order", "expected"), [("paper", ATC), ("code", CTA)])
 def test_choco_that_sends_all_is_dpsgd(order: str, expected: DistributedOptimizer) -> None:
     found = rounds(choco(gamma=1.0, order=order, encoder=EXACT), graph("ring", 5), drawn, 12).where
     close(found, rounds(expected, graph("ring", 5), drawn, 12).where, 1e-10)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("order", "encoder"),
-    [("paper", SIGN), repetition("code", TOPK), repetition("code", {"name": "bf16", "rounding": "nearest"})],
+    [("paper", SIGN), ("code", TOPK), ("code", {"name": "bf16", "rounding": "nearest"})],
 )
 def test_workers_know_the_mix_of_the_estimates_of_their_neighbours(order: str, encoder: dict[str, Any]) -> None:
     topology = graph("path", 5)
@@ -257,6 +273,7 @@ def test_workers_know_the_mix_of_the_estimates_of_their_neighbours(order: str, e
     close(found.states.mixed[:, 0], topology.weights() @ found.states.own[:, 0], 1e-10)
 
 
+@pytest.mark.slow
 def test_who_leaves_choco_leaves_a_drift_behind() -> None:
     optimizer, topology = choco(gamma=0.3, order="paper", encoder=SIGN), graph("path", 4)
     gone = rounds(optimizer, topology, drawn, 5, until=[5, 5, 5, 4]).states.own[:, 0]
@@ -269,11 +286,13 @@ def test_who_leaves_choco_leaves_a_drift_behind() -> None:
     assert abs(drift) > 1e-3
 
 
+@pytest.mark.slow
 def test_choco_with_an_exact_code_knows_where_others_are() -> None:
     found = rounds(choco(gamma=0.3, order="code", encoder=TOPK), graph("ring", 5), drawn, 9)
     close(found.states.own[:, 0], found.where[-1])  # of one number, all is sent
 
 
+@pytest.mark.slow
 def test_gossip_pga_without_exact_averages_is_dpsgd_and_without_gossip_averaging() -> None:
     found = rounds(gossip_pga(period=None), graph("ring", 4), steps(0.1), 9, APART).where
     close(found, rounds(ATC, graph("ring", 4), steps(0.1), 9, APART).where)
@@ -281,6 +300,7 @@ def test_gossip_pga_without_exact_averages_is_dpsgd_and_without_gossip_averaging
     close(found, averaged(steps(0.1), 9, APART, every=3))
 
 
+@pytest.mark.slow
 def test_noloco_of_everybody_is_diloco_with_heavy_ball() -> None:
     found = rounds(noloco(learning_rate=0.7, momentum=0.5), graph("complete", 4), steps(0.1), 9).where
     x, trace, expected = 0.0, optax.trace(0.5), [0.0]
@@ -292,6 +312,7 @@ def test_noloco_of_everybody_is_diloco_with_heavy_ball() -> None:
     close(found, np.array(expected)[:, None], 1e-6)
 
 
+@pytest.mark.slow
 def test_noloco_without_steps_brings_pairs_nearer_by_a_known_factor() -> None:
     topology = graph("pairs", 4)
     found = rounds(noloco(learning_rate=0.7, momentum=0.0), topology, still, 1, APART).where
@@ -400,6 +421,7 @@ def configured(name: str, topology: dict[str, Any], workers: int) -> dict[str, A
     return {"optimizer": from_yaml(name), "topology": topology, "workers": workers, **rest}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("workers", "warned"), [(4, True), (32, True), (5, False), (2, False)])
 def test_d2_warns_on_even_rings(workers: int, warned: bool) -> None:
     overrides = ["optimizer=d2", "topology=ring", f"workers={workers}", "launcher=sim", "model=logistic"]

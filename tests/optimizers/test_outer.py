@@ -17,17 +17,20 @@ SERVER = {"learning_rate": 0.5, "b1": 0.5, "b2": 0.75, "eps": 1.0, "initial_accu
 FROZEN = {"name": "adam", "learning_rate": 1, "b1": 0, "b2": 1, "eps": 1e-12, "initial_accumulator_value": 1.0}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("optimizer", [diloco(learning_rate=1, momentum=0), fedopt(server=FROZEN)])
 def test_an_outer_optimizer_that_does_nothing_gives_averaging(optimizer: DistributedOptimizer) -> None:
     np.testing.assert_allclose(follow(optimizer, [0, 1, 2] * 4), follow(MEAN, [0, 1, 2] * 4), rtol=1e-5)
     assert optimizer.synchrony == BARRIER
 
 
+@pytest.mark.slow
 def test_slowmo_without_momentum_is_averaging() -> None:
     slow = centers("slowmo", [0, 1, 2] * 4, window=3, settings={"momentum": 0.0, "learning_rate": 1.0})
     np.testing.assert_allclose(slow, centers("averaging", [0, 1, 2] * 4, window=3), rtol=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("optimizer", "local"), [("slowmo", "momentum"), ("diloco", "nesterov")])
 def test_one_worker_with_window_1_has_the_momentum_of_the_local_optimizer(optimizer: str, local: str) -> None:
     settings = {"momentum": 0.8, "learning_rate": 1.0}
@@ -62,6 +65,7 @@ def test_yogi_lowers_a_second_moment_that_is_too_large_additively() -> None:
     equal(update.center, 10 + 0.5 * 0.5 / ((4 - 0.25) ** 0.5 + 1))
 
 
+@pytest.mark.slow
 def test_delayed_nesterov_of_every_commit_is_nesterov() -> None:
     delayed = async_diloco(learning_rate=0.5, momentum=0.8, period=1, spread=0)
     alone = follow(diloco(learning_rate=0.5, momentum=0.8), [0] * 6, workers=1)
@@ -82,6 +86,7 @@ def test_delayed_nesterov_of_two_commits_by_hand(spread: float) -> None:
     equal(fourth.center, third.center[0] + 0.5 * (now * 0.8 * velocity + 7 / 2))
 
 
+@pytest.mark.slow
 def test_asynchronous_diloco_trains_many_workers() -> None:
     settings = {"learning_rate": 0.7, "momentum": 0.5, "period": None, "spread": 0.5}
     path = centers("async_diloco", [0, 1, 2] * 40, window=5, model=BOOTH, settings=settings)

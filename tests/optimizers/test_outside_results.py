@@ -13,6 +13,8 @@ from distopt.training.building import build
 from scripts.evidence import OUTSIDE
 from tests.clients.tools import trained
 
+pytestmark = pytest.mark.slow
+
 #: SparseLoCo's server, which averages each coordinate over the workers that sent it
 SENDERS = """
 from distopt.optimizers.parts import DELTA, stateless

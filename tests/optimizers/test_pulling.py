@@ -24,6 +24,7 @@ LATE = np.sin(np.pi / (2 * (2 * 4 - 1)))
 RACING: Order = [(0, [0, 1]), 1, (1, [1, 2]), (0, [0]), 2, (2, [0, 2]), 0, (1, [1]), (0, [0, 2]), 2]
 
 
+@pytest.mark.slow
 def test_gem_commits_what_is_missing_to_the_velocity_of_momentum() -> None:
     rule = gem(**OFFICIAL).worker
     start = array(0, 0, 0)
@@ -53,6 +54,7 @@ def test_gem_clamps_what_its_authors_clamp() -> None:
         equal(step, expected)
 
 
+@pytest.mark.slow
 def test_gem_and_the_others_together_are_as_fast_as_momentum() -> None:
     """|θ̃ − s + π D| = |m| where the center moved in the direction of D, and by less than |m|."""
     rng, d = np.random.default_rng(0), 50
@@ -63,11 +65,13 @@ def test_gem_and_the_others_together_are_as_fast_as_momentum() -> None:
     np.testing.assert_allclose(jnp.abs(moved + step), jnp.abs(state.momentum), rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_gem_that_is_to_match_nothing_stands_still() -> None:
     path = centers("gem", RACING, settings=OFFICIAL | {"kappa": 0.0})
     assert np.array_equal(path, np.broadcast_to(path[0], path.shape))
 
 
+@pytest.mark.slow
 def test_an_elastic_exchange_in_two_messages_is_atomic_if_nothing_comes_between() -> None:
     atomic, two = (centers("aeasgd", window=3, settings=ELASTIC | {"atomic": atomic}) for atomic in (True, False))
     np.testing.assert_allclose(two, atomic, rtol=1e-6)
@@ -120,6 +124,7 @@ def test_full_elasticity_is_stable_until_two_workers_share_a_center(sharing: int
     assert (np.abs(race.x).max() <= 2 * before) == stable
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("alpha", "stable"), [(2 * LATE / (1 + LATE), True), (2 * LATE, False)])
 def test_overlapping_exchanges_are_stable_up_to_the_bound_that_is_warned_of(alpha: float, stable: bool) -> None:
     """Round robin of 4 workers that pull as soon as they have committed, so that all exchanges are always under way."""
@@ -132,6 +137,7 @@ def test_overlapping_exchanges_are_stable_up_to_the_bound_that_is_warned_of(alph
     assert (np.abs(race.x).max() <= 2 * before) == stable == (optimizer.warnings(4, 1) == [])
 
 
+@pytest.mark.slow
 def test_adag_whose_commits_carry_what_was_pulled_is_the_one_that_remembers() -> None:
     for form in ("weight", "norm", "squared"):
         paths = [
@@ -141,6 +147,7 @@ def test_adag_whose_commits_carry_what_was_pulled_is_the_one_that_remembers() ->
         assert np.array_equal(*paths)
 
 
+@pytest.mark.slow
 def test_adag_at_the_worker_is_the_same_step_if_nothing_comes_between() -> None:
     settings = {"gamma": 1e-2}
     paths = [
@@ -158,11 +165,13 @@ def test_adag_at_the_worker_goes_on_from_the_center_it_scaled_by() -> None:
     equal(rule.adopt((), at, state)[0], 3, 4)
 
 
+@pytest.mark.slow
 def test_adag_with_a_huge_gamma_is_agn_wherever_it_scales() -> None:
     settings = {"gamma": 1e30, "placement": "message"}
     np.testing.assert_allclose(centers("adag", window=3, settings=settings), centers("agn", window=3), rtol=1e-6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("torn", [0.0, 0.5, 1.0])
 def test_hogwild_with_one_worker_is_sequential(torn: float) -> None:
     options: dict[str, Any] = {"order": [0] * 12, "workers": 1, "local": ADAM, "model": BEALE}
@@ -171,11 +180,13 @@ def test_hogwild_with_one_worker_is_sequential(torn: float) -> None:
     )
 
 
+@pytest.mark.slow
 def test_hogwild_without_races_is_downpour() -> None:
     assert np.array_equal(centers("hogwild", settings={"torn": 0.5}), centers("downpour"))
     assert not np.allclose(centers("hogwild", RACING, settings={"torn": 0.5})[-1], centers("downpour", UNEVEN[:10])[-1])
 
 
+@pytest.mark.slow
 def test_hogwild_reads_the_first_coordinates_before_it_writes() -> None:
     tree = {"a": array(1, 2), "b": array(3, 4, 5)}
     moved = {name: leaf + 1 for name, leaf in tree.items()}
@@ -185,6 +196,7 @@ def test_hogwild_reads_the_first_coordinates_before_it_writes() -> None:
     equal(params["b"], 3 + 1, 40, 50)
 
 
+@pytest.mark.slow
 def test_hogwild_with_disjoint_supports_is_sequential_in_any_order() -> None:
     """Each of two workers halves its own coordinate; what it does not touch may be as old as it likes."""
     optimizer, rng = hogwild(torn=0.5), np.random.default_rng(0)
@@ -206,6 +218,7 @@ def test_hogwild_with_disjoint_supports_is_sequential_in_any_order() -> None:
     equal(center, 8 / 2**5, 8 / 2**5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fetch", [1, 2, 5])
 def test_downpour_with_one_worker_is_sequential_however_rarely_it_fetches(fetch: int) -> None:
     options: dict[str, Any] = {"order": [0] * 12, "workers": 1, "window": 2, "local": ADAM, "model": BEALE}
@@ -213,12 +226,14 @@ def test_downpour_with_one_worker_is_sequential_however_rarely_it_fetches(fetch:
     np.testing.assert_allclose(centers("downpour", settings={"fetch": fetch}, **options), alone, rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_downpour_that_never_fetches_adds_up_workers_that_train_alone() -> None:
     path = centers("downpour", [0, 1] * 6, workers=2, settings={"fetch": 100})
     alone = centers("sequential", [0] * 6, workers=1)
     np.testing.assert_allclose(path[::2] - path[0], 2 * (alone - alone[0]), rtol=1e-4)
 
 
+@pytest.mark.slow
 def test_downpour_counts_staleness_from_its_fetches() -> None:
     trained = train(experiment("downpour", workers=2, settings={"fetch": 2}), [0, 0, 1, 0, 1, 1, 0])
     assert [row["staleness"] for row in trained.commits] == [0, 1, 2, 1, 4, 0, 4]
@@ -226,6 +241,7 @@ def test_downpour_counts_staleness_from_its_fetches() -> None:
     assert [row["bytes_down"] for row in trained.commits] == [0, size, 0, 0, size, 0, size]
 
 
+@pytest.mark.slow
 def test_a_server_answers_with_what_it_promises() -> None:
     for optimizer in (gem(**OFFICIAL), aeasgd(**ELASTIC, atomic=False), adag(gamma=1.0, placement="worker")):
         [update] = server(optimizer, array(1, 2), ([0], [0], [[3, 4]]))

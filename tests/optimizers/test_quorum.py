@@ -43,6 +43,7 @@ def test_a_quorum_of_all_is_a_barrier() -> None:
     assert others == [one, one]
 
 
+@pytest.mark.slow
 def test_workers_that_were_late_go_on_with_the_fragment_of_the_others() -> None:
     """On a quadratic each coordinate is a fragment: all of them fall, though every worker is late now and then."""
     settings = ["fragments.count=2", "fragments.overlap=1", "cluster=stragglers", "cluster.stragglers.chance=0.2"]

@@ -48,6 +48,7 @@ def test_rmsprop_has_its_eps_where_optax_or_pytorch_has_it(inside):
         np.testing.assert_allclose(step, -1e-3 * g / ((v + 1e-8) ** 0.5 if inside else v**0.5 + 1e-8), rtol=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("overlap", [1, 2, 4])
 def test_overlap_sgp_trains_at_the_nominal_learning_rate(tmp_path, overlap):
     words = "launcher=sim model=quadratic dataset=none local=sgd local.learning_rate=0.001 steps=200 evaluate.every=100"
@@ -55,6 +56,7 @@ def test_overlap_sgp_trains_at_the_nominal_learning_rate(tmp_path, overlap):
     assert np.log(x[1] / x[2]) / 100 == pytest.approx(0.001, rel=0.02)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("topology", "warned"), [("one_peer", False), ("complete", True)])
 def test_overlap_that_drains_the_push_sum_weights_is_warned_of(topology, warned):
     made = build(validate(compose(["optimizer=sgp", "optimizer.overlap=4", f"topology={topology}"])))

@@ -48,6 +48,7 @@ def losses(built: Experiment, order: Iterable[int], passes: int = 6) -> list[flo
     return [found[float(number)] for number in range(passes + 1)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("order", [UNEVEN * 3, [0, 1] * 30], ids=["uneven", "worker 2 is lost"])
 def test_who_computes_a_portion_changes_nothing(order: list[int]) -> None:
     alone = losses(logistic(1), [0] * 30)
@@ -55,6 +56,7 @@ def test_who_computes_a_portion_changes_nothing(order: list[int]) -> None:
     assert alone[-1] < 0.8 * alone[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("dimensions", [1, 2, 4])
 def test_a_quadratic_takes_a_step_per_dimension_with_an_exact_line_search(dimensions: int) -> None:
     model = {"name": "quadratic", "start": [1.0] * dimensions, "curvatures": CURVATURES[:dimensions], "noise": 0.0}
@@ -63,6 +65,7 @@ def test_a_quadratic_takes_a_step_per_dimension_with_an_exact_line_search(dimens
     assert points[min(dimensions + 1, len(points) - 1)] < 1e-5 * points[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("function", "start"), [("rosenbrock", [-1.2, 1.0]), ("beale", [1.0, 1.0])])
 def test_curved_valleys_are_followed_to_the_minimum(function: str, start: list[float]) -> None:
     model = {"name": function, "start": start, "noise": 0.0}
@@ -80,6 +83,7 @@ def answer(state: Coordinator, worker: int, task: Task, gradient: float) -> Upda
     return rule.update(Commits(jnp.array([worker]), jnp.array([0]), message, array([2])), state, array(2))
 
 
+@pytest.mark.slow
 def test_copies_count_once_and_late_ones_are_dropped() -> None:
     state = sandblaster(**SETTINGS | {"portions": 2}).server.init(array(2), 3)
     first = answer(state, 0, Task.first(), 1.0)  # workers 0 and 2 were given portion 0, worker 1 portion 1
@@ -97,12 +101,14 @@ def test_copies_count_once_and_late_ones_are_dropped() -> None:
     assert (late.replies.task.round, late.replies.task.portion) == (1, 1)
 
 
+@pytest.mark.slow
 def test_a_commit_of_nobody_leaves_what_is_in_place() -> None:
     state = answer(sandblaster(**SETTINGS | {"portions": 2}).server.init(array(2), 2), 0, Task.first(), 1.0).state
     after = answer(state, NOBODY, Task(jnp.int32(0), jnp.int32(1)), 3.0).state  # it would end the pass
     jax.tree.map(np.testing.assert_array_equal, after.vectors, state.vectors)
 
 
+@pytest.mark.slow
 def test_a_pass_that_diverges_leaves_the_last_accepted_point() -> None:
     rules = sandblaster(**SETTINGS | {"portions": 1})
     fold, center, one = compile_fold(rules), array(2), np.ones(1, np.int32)
@@ -113,6 +119,7 @@ def test_a_pass_that_diverges_leaves_the_last_accepted_point() -> None:
     equal(rules.evaluated(center, state), 1)
 
 
+@pytest.mark.slow
 def test_portions_are_given_in_order_then_copies_of_the_longest_under_way() -> None:
     board, given = Board.begin(5, workers=2), []
     for _ in range(3):
@@ -125,6 +132,7 @@ def test_portions_are_given_in_order_then_copies_of_the_longest_under_way() -> N
     assert given == [2, 3, 4, 1, 2, 3, 4, 1]
 
 
+@pytest.mark.slow
 def test_portions_take_every_sample_once() -> None:
     rows = [portion_indices(jnp.int32(p), 24, (2, 3)) for p in range(4)]
     assert sorted(np.ravel(rows)) == list(range(24))

@@ -19,6 +19,7 @@ SGD = optax.sgd(0.1)
 ROUNDS = [0, 1, 2, 2, 0, 1, 1, 2, 0]
 
 
+@pytest.mark.slow
 def test_ssp_without_slack_is_a_barrier_with_summed_updates() -> None:
     path, rows = served(ssp(bound=0), array(10), *[(k, 1.0 + k) for k in ROUNDS], workers=3)
     summed, _ = served(downpour()._replace(synchrony=BARRIER), array(10), *[(k, 1.0 + k) for k in ROUNDS], workers=3)
@@ -26,6 +27,7 @@ def test_ssp_without_slack_is_a_barrier_with_summed_updates() -> None:
     assert [row["staleness"] for row in rows] == [0, 1, 2] * 3, "all pulled when the last one of a round was applied"
 
 
+@pytest.mark.slow
 def test_ssp_without_a_bound_is_downpour() -> None:
     ours, theirs = (
         centers(name, window=2, settings=more) for name, more in (("ssp", {"bound": None}), ("downpour", {}))
@@ -33,6 +35,7 @@ def test_ssp_without_a_bound_is_downpour() -> None:
     assert np.array_equal(ours, theirs)
 
 
+@pytest.mark.slow
 def test_who_waits_goes_on_from_the_center_as_it_has_become() -> None:
     """With B = 1 worker 0 waits after its second commit, until worker 1 has made one."""
     moved = centers("ssp", [0, 0, 1, 0], workers=2, settings={"bound": 1})
@@ -47,6 +50,7 @@ def test_without_backups_it_is_synchronous() -> None:
     assert [min(rule.synchrony.quorum, 3) for rule in rules] == [3, 3]
 
 
+@pytest.mark.slow
 def test_backups_are_averaged_over_those_in_time_and_late_ones_dropped() -> None:
     optimizer = backup(backups=1, local=SGD, workers=3)
     path, rows = served(optimizer, array(10), (0, -10), (1, -30), (2, -1000), (2, -10), (0, -20), workers=3)
@@ -64,6 +68,7 @@ def test_as_many_backups_as_workers_are_refused() -> None:
         backup(backups=3, local=SGD, workers=3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("groups", "other", "order"), [(1, "synchronous", ROUNDS), (3, "downpour", UNEVEN), (9, "downpour", UNEVEN)]
 )
@@ -72,6 +77,7 @@ def test_one_group_is_synchronous_and_n_groups_are_downpour(groups: int, other: 
     np.testing.assert_allclose(centers("omnivore", order, settings=settings), centers(other, order), rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_groups_average_inside_and_add_momentum_between_by_hand() -> None:
     optimizer = omnivore(groups=2, momentum=-0.5, local=SGD)
     path, rows = served(optimizer, array(10), (2, -10), (0, -20), (3, -30), (1, -40), workers=4)

@@ -8,6 +8,8 @@ import pytest
 from distopt.optimizers.parts.table import Table
 from distopt.rules import NOBODY, Commits
 
+pytestmark = pytest.mark.slow
+
 WORKERS = 7
 
 

@@ -24,7 +24,6 @@ from distopt.optimizers.scaffold import scaffold
 from distopt.rules import Commits, DistributedOptimizer, Steps
 from distopt.testing import train
 from distopt.training.server.update import idle
-from tests.marks import repetition
 from tests.optimizers.compression.tools import NOTHING
 from tests.optimizers.exchanges import build_rules
 from tests.optimizers.quadratics import MINIMUM, TIMES, B, H, order, settle, together
@@ -47,7 +46,8 @@ def weighted(weights: np.ndarray) -> float:
     return float(np.sum(weights * B) / np.sum(weights))
 
 
-@pytest.mark.parametrize("rate", [1e-2, repetition(1e-3)])
+@pytest.mark.slow
+@pytest.mark.parametrize("rate", [1e-2, 1e-3])
 def test_plain_asynchronous_sgd_weighs_by_frequency_and_rescaled_does_not(rate: float) -> None:
     who = order(TIMES, 2000 * CYCLE)
     plain, scaled = (settle(rule, who, rate)[-CYCLE:].mean() for rule in (downpour(), rescaled(limit=None)))
@@ -56,6 +56,7 @@ def test_plain_asynchronous_sgd_weighs_by_frequency_and_rescaled_does_not(rate: 
     assert scaled == pytest.approx(MINIMUM, abs=2 * rate)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "rule",
     [
@@ -71,6 +72,7 @@ def test_tables_lead_to_the_minimum_of_the_sum_at_any_speeds(rule: DistributedOp
     assert settle(rule, order(TIMES, 20000), 0.02)[-CYCLE:] == pytest.approx(MINIMUM, abs=1e-12)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", [ace(learning_rate=0.1, forget_after=None), ca2fl(buffer=4, learning_rate=0.1)])
 def test_tables_of_windows_lead_where_averaging_does(rule: DistributedOptimizer) -> None:
     expected = weighted(shrunk(0.1, 5))
@@ -79,11 +81,13 @@ def test_tables_of_windows_lead_where_averaging_does(rule: DistributedOptimizer)
     assert settle(rule, order(TIMES, 6000), 0.1, 5)[-1] == pytest.approx(expected, abs=1e-12)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("steps", [1, 5, 20, UNEQUAL], ids=str)
 def test_scaffold_leads_to_the_minimum_of_the_sum_for_any_windows(steps: Any) -> None:
     assert settle(SCAFFOLD, together(3000), 0.1, steps)[-1] == pytest.approx(MINIMUM, abs=1e-12)
 
 
+@pytest.mark.slow
 def test_fednova_takes_unequal_windows_for_what_they_are() -> None:
     plain, normal = (settle(rule, together(2000), 0.1, UNEQUAL)[-1] for rule in (averaging(), NOVA))
     assert plain == pytest.approx(weighted(shrunk(0.1, UNEQUAL)), abs=1e-12)
@@ -91,18 +95,21 @@ def test_fednova_takes_unequal_windows_for_what_they_are() -> None:
     assert (plain, normal) == (pytest.approx(2.192094, abs=1e-6), pytest.approx(1.566352, abs=1e-6))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("strength", "expected"), [(1, 1.680982), (10, 1.918907)])
 def test_fedprox_with_long_windows_has_a_known_limit(strength: float, expected: float) -> None:
     found = settle(fedprox(proximal=strength), together(200), 0.05, 1000)[-1]
     assert found == pytest.approx(weighted(H / (H + strength)), abs=1e-9) == pytest.approx(expected, abs=1e-6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", [fedprox(proximal=0), NOVA], ids=["fedprox", "fednova"])
 def test_on_equal_terms_it_is_averaging(rule: DistributedOptimizer) -> None:
     rounds = together(40)
     np.testing.assert_allclose(settle(rule, rounds, 0.1, 5), settle(averaging(), rounds, 0.1, 5), rtol=1e-12)
 
 
+@pytest.mark.slow
 def test_ca2fl_that_waits_for_a_commit_of_everybody_averages() -> None:
     rounds = np.random.default_rng(0).normal(size=(3, 2))
     updates = [([k], [0], [[change]]) for each in rounds for k, change in enumerate(each)]
@@ -110,6 +117,7 @@ def test_ca2fl_that_waits_for_a_commit_of_everybody_averages() -> None:
     np.testing.assert_allclose([r.center[0] for r in results[1::2]], 0.5 * rounds.mean(axis=1).cumsum(), rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_rescaled_by_hand() -> None:
     updates = [([0], [0], [[6.0]]), ([0], [0], [[6.0]]), ([0], [0], [[6.0]]), ([1], [3], [[6.0]])]
     weights = [1 / 2, 2 / (2 * 2), 3 / (2 * 3), 4 / (2 * 1)]
@@ -128,6 +136,7 @@ def test_rescaled_workers_that_take_turns_are_downpour_once_all_have_committed_a
     np.testing.assert_allclose(ours, theirs * (number / (3 * np.ceil(number / 3)))[:, None], rtol=1e-4)
 
 
+@pytest.mark.slow
 def test_iag_by_hand_and_what_it_forgets() -> None:
     updates = [([0], [0], [[2.0]]), ([1], [1], [[4.0]]), ([1], [0], [[6.0]]), ([1], [0], [[6.0]])]
     paths = {
@@ -138,6 +147,7 @@ def test_iag_by_hand_and_what_it_forgets() -> None:
     equal(paths[2], -1, -1 - 3, -4 - 4, -8 - 3)  # worker 0's row was three updates old
 
 
+@pytest.mark.slow
 def test_ca2fl_by_hand() -> None:
     updates = [([0], [0], [[2.0]]), ([1], [1], [[4.0]]), ([1], [0], [[8.0]]), ([1], [0], [[6.0]]), ([0], [4], [[2.0]])]
     results = server(ca2fl(buffer=2, learning_rate=0.5), array(0), *updates)
@@ -147,6 +157,7 @@ def test_ca2fl_by_hand() -> None:
     np.testing.assert_allclose(results[-1].state.table.rows.rows, [[2], [6]])
 
 
+@pytest.mark.slow
 def test_what_is_left_of_a_buffer_is_applied_as_nobodys() -> None:
     rule, rows = ca2fl(buffer=3, learning_rate=1), [([0], [0], [[2.0]]), ([1], [1], [[4.0]])]
     last = server(rule, array(0), *rows)[-1]
@@ -155,6 +166,7 @@ def test_what_is_left_of_a_buffer_is_applied_as_nobodys() -> None:
     equal(state.table.rows.rows, [2], [4])
 
 
+@pytest.mark.slow
 def test_scaffold_alone_is_local_training() -> None:
     alone = centers("scaffold", [0] * 8, workers=1, window=3, settings={"learning_rate": 1.0})
     np.testing.assert_allclose(alone, centers("averaging", [0] * 8, workers=1, window=3), rtol=1e-5)
@@ -212,6 +224,7 @@ def ringleader_by_lists(who: list[int], x: np.ndarray, rate: float) -> tuple[lis
     return path, delays, held
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("times", [TIMES, (1, 1, 1, 1), (5, 3, 2, 7)], ids=str)
 def test_ringleader_moves_as_its_other_version_and_no_gradient_is_older_than_2n_minus_2_moves(times: Any) -> None:
     who = order(times, 300)
@@ -224,6 +237,7 @@ def test_ringleader_moves_as_its_other_version_and_no_gradient_is_older_than_2n_
         assert sorted(held[-(len(held) % 4) - 1]) == [1, 2, 2, 2]  # all but the last finisher have two
 
 
+@pytest.mark.slow
 def test_ringleader_does_not_wait_for_ever_for_a_worker_it_forgets() -> None:
     who = order(TIMES, 400)
     gone = [[k] for [k] in who[:100]] + [[k] for [k] in who[100:] if k != 3]
@@ -232,12 +246,14 @@ def test_ringleader_does_not_wait_for_ever_for_a_worker_it_forgets() -> None:
     assert len(set(going[-150:])) > 50
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["iag", "ringleader"])
 def test_one_worker_alone_is_sequential(name: str) -> None:
     alone = centers(name, [0] * 8, workers=1, settings={"forget_after": None})
     np.testing.assert_allclose(alone, centers("sequential", [0] * 8, workers=1), rtol=1e-6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("wrap", [counted, lambda rule: compressed(rule, NOTHING, error_feedback=True)])
 def test_a_correction_finds_the_state_of_its_rule_below_what_wraps_it(wrap: Any) -> None:
     steps = Steps(correct=lambda g, params, start, state: {"x": state * g["x"]})

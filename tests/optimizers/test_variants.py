@@ -36,11 +36,13 @@ def test_dynsgd_weighs_by_staleness(weighting: str, weights: list[float]) -> Non
     np.testing.assert_allclose(np.diff([0, *[update.center[0] for update in results]]), weights, rtol=1e-6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["norm", "squared"])
 def test_every_form_of_adag_with_a_huge_gamma_is_agn(form: str) -> None:
     assert np.array_equal(follow(adag(gamma=1e30, form=form), UNEVEN), follow(agn(), UNEVEN))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("form", "scales"),
     [("weight", [1 / (9 / 5 + 1), 1 / (16 / 5 + 1)]), ("norm", [1 / (25 / 5 + 1)] * 2),
@@ -53,6 +55,7 @@ def test_adag_scales_by_how_far_the_center_moved(form: str, scales: list[float])
     equal([second.metrics["scale_mean"][0], second.metrics["scale_min"][0]], np.mean(scales), min(scales))
 
 
+@pytest.mark.slow
 def test_agn_with_gradients_is_agn_for_plain_sgd() -> None:
     gradients = centers("agn", window=3, settings={"commit": "gradient"})
     np.testing.assert_allclose(gradients, centers("agn", window=3), rtol=1e-4)
@@ -72,6 +75,7 @@ def local(settings: dict[str, Any]) -> Any:
     return local.build({"learning_rate": 0.1} | settings)
 
 
+@pytest.mark.slow
 def test_downpour_with_the_same_sgd_at_the_server_is_downpour() -> None:
     server = {"name": "sgd", "learning_rate": SGD["learning_rate"]}
     np.testing.assert_allclose(
@@ -79,6 +83,7 @@ def test_downpour_with_the_same_sgd_at_the_server_is_downpour() -> None:
     )
 
 
+@pytest.mark.slow
 def test_downpour_with_adagrad_at_the_server_divides_by_the_root_of_the_summed_squares() -> None:
     adagrad = {"name": "adagrad", "learning_rate": 0.5, "initial_accumulator_value": 0.0, "eps": 1e-12}
     optimizer = downpour(server=adagrad)
@@ -88,6 +93,7 @@ def test_downpour_with_adagrad_at_the_server_divides_by_the_root_of_the_summed_s
     equal([first.center[0], second.center[0]], 10 - 0.5, 9.5 - 0.5 * 6 / (8**2 + 6**2) ** 0.5)
 
 
+@pytest.mark.slow
 def test_the_adagrad_that_is_suggested_to_downpour_is_distbeliefs() -> None:
     """−η₀ G / √(Σ G²), from the first commit on; what never had a gradient stays where it is."""
     text = resources.files("distopt.conf").joinpath("optimizer/downpour.yaml").read_text(encoding="utf-8")
@@ -102,6 +108,7 @@ def test_the_adagrad_that_is_suggested_to_downpour_is_distbeliefs() -> None:
         np.testing.assert_allclose(update.center, expected, rtol=1e-6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["weight", "norm", "squared"])
 def test_scales_of_adag_are_above_0_and_at_most_1_however_far_the_center_moved(form: str) -> None:
     sizes = (1e-6, 1.0, 1e3)  # of commits, of which worker 1 has seen none
@@ -111,6 +118,7 @@ def test_scales_of_adag_are_above_0_and_at_most_1_however_far_the_center_moved(f
     assert 0 < told[3]["scale_min"][0] <= told[3]["scale_mean"][0] < 1e-3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("weighted", "plain"),
     [
@@ -167,6 +175,7 @@ def test_a_run_says_which_bounds_it_exceeds() -> None:
     assert any("0.0488" in warning for warning in warnings_of(planned))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("a", [0.0, 0.5, 1.0])
 def test_the_synchronous_elastic_exchange_is_stable_up_to_its_bound_and_no_further(a: float) -> None:
     n = 4

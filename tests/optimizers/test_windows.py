@@ -52,6 +52,7 @@ def test_a_dynamic_window_is_not_cut_by_rounding() -> None:
     assert all(proportional(window, 1, 1.0) == window for window in (1, 500, 10**6))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("warmup", "other"), [(None, "synchronous"), (0, "averaging")])
 def test_post_local_sgd_stands_between_synchronous_sgd_and_averaging(warmup: int | None, other: str) -> None:
     rounds: dict[str, Any] = {"order": [0, 1, 2] * 6, "model": BEALE}
@@ -60,12 +61,14 @@ def test_post_local_sgd_stands_between_synchronous_sgd_and_averaging(warmup: int
     np.testing.assert_allclose(mixed, centers(other, window=window, **rounds), rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_dynamic_local_updates_of_equally_fast_workers_are_asynchronous_diloco(tmp_path: Path) -> None:
     plain, dynamic = (simulate(tmp_path, "async_diloco", f"optimizer.dynamic={on}") for on in ("false", "true"))
     assert_same(plain.commits, dynamic.commits, list(plain.commits.columns))
     assert center(plain) == center(dynamic)
 
 
+@pytest.mark.slow
 def test_slower_workers_commit_as_often_with_dynamic_local_updates(tmp_path: Path) -> None:
     run = simulate(tmp_path, "async_diloco", "optimizer.dynamic=true", *UNEQUAL)
     longest = run.commits.groupby("worker")["steps"].max()
@@ -73,6 +76,7 @@ def test_slower_workers_commit_as_often_with_dynamic_local_updates(tmp_path: Pat
     assert run.commits["steps"].sum() == run.info["local_steps"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("explore", [True, False])
 def test_zealous_downpour_at_a_server_that_is_never_free_is_downpour(explore: bool) -> None:
     zealous = centers("zealous", window=3, settings={"explore": explore})
@@ -80,6 +84,7 @@ def test_zealous_downpour_at_a_server_that_is_never_free_is_downpour(explore: bo
     np.testing.assert_allclose(zealous, centers("downpour", window=3 if explore else 1, local=local), rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_zealous_downpour_at_a_server_that_is_always_free_is_downpour_with_window_1(tmp_path: Path) -> None:
     zealous = simulate(tmp_path, "zealous", *NOISY)
     downpour = simulate(tmp_path, "downpour", "launcher.width=1", *NOISY, "optimizer.window=1")
@@ -111,6 +116,7 @@ def test_a_worker_learns_of_the_center_from_its_exchange(optimizer: Any) -> None
     equal(params, 5 - 0.8, 3 - 0.2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("failing", [[], ["cluster.failures.mean_time_s=0.3"]])
 def test_windows_end_at_equilibrium_and_the_budget_counts_real_steps(tmp_path: Path, failing: list[str]) -> None:
     run = simulate(tmp_path, "aeasgd", *EQUILIBRIUM, *NOISY, *failing)
@@ -120,6 +126,7 @@ def test_windows_end_at_equilibrium_and_the_budget_counts_real_steps(tmp_path: P
     assert steps.sum() == run.info["local_steps"]
 
 
+@pytest.mark.slow
 def test_one_worker_alone_warms_the_center_up(tmp_path: Path) -> None:
     run = simulate(tmp_path, "downpour", "optimizer.warm_start=3", *NOISY)
     commits = run.commits

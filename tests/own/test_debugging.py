@@ -39,6 +39,7 @@ def write_rule(probe="pass"):
     Path("watched.py").write_text(RULE.replace("PROBE", probe))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("switch", ["debug", "JAX_DISABLE_JIT"])
 def test_print_and_breakpoint_see_the_numbers_of_each_update_and_no_others(capsys, monkeypatch, switch):
     write_rule()
@@ -55,6 +56,7 @@ def test_print_and_breakpoint_see_the_numbers_of_each_update_and_no_others(capsy
     np.testing.assert_allclose(center(eager), center(compiled), rtol=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("switch", ["debug", "JAX_DEBUG_NANS"])
 def test_the_first_nan_ends_the_run_with_its_line(switch):
     write_rule()
@@ -66,12 +68,14 @@ def test_the_first_nan_ends_the_run_with_its_line(switch):
     assert np.isfinite(center(run)).all()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("step", ["0.1 * step / jnp.linalg.norm(step)", "jnp.where(step > 0, jnp.sqrt(step), 0)"])
 def test_the_nan_of_a_trial_with_zeros_and_a_discarded_one_stop_nothing(step):
     write_rule(f"step = {step}")
     assert distopt.run(SIMULATED, debug=True).status == "done"
 
 
+@pytest.mark.slow
 def test_quitting_the_debugger_interrupts_the_run(monkeypatch):
     write_rule("import bdb; breakpoint(bdb.BdbQuit)")
 
@@ -97,6 +101,7 @@ def assert_server_is_blamed(run, update):
     assert all(np.isfinite(array).all() for array in np.load(run.folder / "model.npz").values())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("update", [2, 4])
 @pytest.mark.parametrize(
     "engine",
@@ -128,6 +133,7 @@ def watched(*, breaks_at=0, start=0.0):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 @pytest.mark.parametrize(("servers", "start", "update"), [(1, 1, 2), (2, 1, 2), (2, 2, 2), (2, 2, 4)])
 def test_real_servers_blame_the_rule_whichever_shard_is_not_finite(servers, start, update):
@@ -136,6 +142,7 @@ def test_real_servers_blame_the_rule_whichever_shard_is_not_finite(servers, star
     assert_server_is_blamed(distopt.run(TASK, "workers=2 model.start=[1,2] evaluate.points=1", settings), update)
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_workers_that_all_reduce_blame_the_rule():
     write_rule()
@@ -143,6 +150,7 @@ def test_workers_that_all_reduce_blame_the_rule():
     assert_server_is_blamed(distopt.run(TASK, settings), 4)
 
 
+@pytest.mark.slow
 def test_an_oscillating_run_is_not_told_to_train_longer(capsys):
     undamped = "optimizer=diloco optimizer.window=1 optimizer.learning_rate=1 optimizer.momentum=0.999"
     task = "launcher=sim model=quadratic model.start=[1,1] model.curvatures=[1,1] dataset=none local=sgd workers=1"

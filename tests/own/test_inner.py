@@ -15,6 +15,8 @@ from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import build_contenders
 from tests.own.sources import BOOTH, SGD, center, edit
 
+pytestmark = pytest.mark.slow
+
 PARAMS = {"kernel": jnp.array([1.0, -2.0]), "bias": jnp.array([0.5, 3.0])}
 KERNEL = {"kernel": True, "bias": False}
 DECAY = "local.learning_rate=0.1 local.weight_decay=0.2 local.decayed=[kernel]"

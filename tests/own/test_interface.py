@@ -15,6 +15,8 @@ from distopt.training.building import build
 from scripts.tools.manual import DOCS, read
 from tests.own.sources import center, edit
 
+pytestmark = pytest.mark.slow
+
 PAGE = read(DOCS / "reference" / "extending.md")
 START, CURVATURES, RATE = np.array([1.0, -2.0]), np.array([1.0, 3.0]), 0.01
 TASK = "launcher=sim launcher.width=1 model=quadratic model.start=[1,-2] model.curvatures=[1,3] dataset=none workers=4"

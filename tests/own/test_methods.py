@@ -19,7 +19,6 @@ from distopt.runs import checkpoints
 from distopt.training.building import build
 from scripts.tools.manual import DOCS
 from tests.launchers.ray.threads import command
-from tests.marks import mark_repetitions, repetition
 
 SAMPLES, FEATURES, WORKERS, STEPS, WINDOW, RATE = 16, 3, 4, 26, 2, 0.05
 MODEL = f"""
@@ -147,6 +146,7 @@ def test_an_example_has_at_most_40_lines(method):
     assert len((DOCS / "examples" / f"{method}.py").read_text().splitlines()) <= 40
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine", ["one by one", "vectorized", "chained"])
 @each_method
 def test_a_simulation_follows_the_equations_and_resumes(monkeypatch, method, engine):
@@ -164,6 +164,7 @@ def test_a_simulation_follows_the_equations_and_resumes(monkeypatch, method, eng
     assert_follows_equations(resumed, method)
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 @each_method
 def test_real_workers_follow_the_equations_and_resume(method):
@@ -175,8 +176,9 @@ def test_real_workers_follow_the_equations_and_resume(method):
     assert command("replay", str(run.folder), cwd=run.folder).stdout.startswith("identical")
 
 
+@pytest.mark.slow
 @pytest.mark.ray
-@pytest.mark.parametrize("method", mark_repetitions(METHODS, ["fedsam"]))
+@pytest.mark.parametrize("method", METHODS)
 def test_real_processes_that_all_reduce_agree_with_the_simulation(method):
     settings = choose(method, "workers=2 batch_size=8 launcher.exchange=allreduce")
     real, simulated = distopt.run(settings), distopt.run(settings, ONE_BY_ONE)
@@ -184,27 +186,30 @@ def test_real_processes_that_all_reduce_agree_with_the_simulation(method):
     assert real.commits["bytes_up"].tolist() == simulated.commits["bytes_up"].tolist()
 
 
-@pytest.mark.parametrize("method", ["desloc", repetition("fedsam"), repetition("qsr")])
+@pytest.mark.slow
+@pytest.mark.parametrize("method", ["desloc", "fedsam", "qsr"])
 def test_an_example_keeps_the_contract(monkeypatch, method):
     monkeypatch.syspath_prepend(DOCS / "examples")
     testing.check(getattr(__import__(method), method), window=4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("method", "feature"),
     [
         *((method, "launcher.exchange=allreduce") for method in METHODS),
-        *(repetition(method, "launcher.servers=2") for method in METHODS),
+        *((method, "launcher.servers=2") for method in METHODS),
         *((method, "compression=topk compression.share=1") for method in ("fedsam", "qsr")),
-        *(repetition(method, "clients.weighting=samples") for method in METHODS),
-        repetition("desloc", "debug=true"),
-        repetition("fedsam", "debug=true"),
+        *((method, "clients.weighting=samples") for method in METHODS),
+        ("desloc", "debug=true"),
+        ("fedsam", "debug=true"),
     ],
 )
 def test_features_that_change_no_number_leave_the_equations(method, feature):
     assert_follows_equations(distopt.run(choose(method, ONE_BY_ONE, feature)), method)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [1, 4])
 def test_sampled_clients_keep_their_moments_and_get_the_averages_that_are_due(width):
     settings = f"launcher=sim launcher.width={width} clients.share=0.5"
@@ -227,8 +232,9 @@ def test_sampled_clients_keep_their_moments_and_get_the_averages_that_are_due(wi
     assert run.commits["bytes_up"][::2].tolist()[: len(DESLOC_BYTES)] == DESLOC_BYTES
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["fedsam", "qsr"])
-@pytest.mark.parametrize("feature", ["clients.share=0.5 compression=int8", repetition("fragments.count=2")])
+@pytest.mark.parametrize("feature", ["clients.share=0.5 compression=int8", "fragments.count=2"])
 def test_other_features_train(method, feature):
     run = distopt.run(choose(method, ONE_BY_ONE, feature))
     assert run.status == "done"
@@ -275,6 +281,7 @@ def test_a_part_takes_time_only_in_the_rounds_in_which_it_is_sent(network):
     assert predict(*planned)["bytes_up"] == pytest.approx(total, rel=0.02)
 
 
+@pytest.mark.slow
 def test_each_gradient_of_a_step_takes_a_step_s_time():
     seconds = {
         method: cluster(build_experiment(method, ONE_BY_ONE, "cluster.step.seconds=0.25")).step.seconds

@@ -35,6 +35,7 @@ def decorate(arguments):
     edit("mine.py", "def scaled", f"import distopt\n@distopt.tunable({arguments})\ndef scaled")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["./mine.py", "mine.py:scaled", "mine:scaled", "../my project/mine.py", "~/mine.py"])
 def test_every_spelling_has_the_defaults_of_the_signature(project, monkeypatch, name):
     monkeypatch.setenv("HOME", str(project))
@@ -42,6 +43,7 @@ def test_every_spelling_has_the_defaults_of_the_signature(project, monkeypatch, 
     assert settings == {"name": f"{project}/mine.py:scaled", "window": 10, "factor": 0.5, "clip": 2}
 
 
+@pytest.mark.slow
 def test_it_computes_what_the_packaged_method_does_and_an_edit_counts():
     agn = distopt.run(BOOTH, SGD, "optimizer=agn")
     half = distopt.run(BOOTH, SGD, "optimizer=mine.py")
@@ -52,6 +54,7 @@ def test_it_computes_what_the_packaged_method_does_and_an_edit_counts():
     assert half.info["code"] != same.info["code"]
 
 
+@pytest.mark.slow
 def test_a_factory_gets_the_window_that_it_asks_for():
     edit("mine.py", "dtype=float):", "window=4):\n    assert window in (4, 7), window")
     assert compose("optimizer=mine.py").optimizer.window == 4
@@ -60,6 +63,7 @@ def test_a_factory_gets_the_window_that_it_asks_for():
         warnings_of("optimizer=mine.py optimizer.window=5")
 
 
+@pytest.mark.slow
 def test_files_are_swept_with_aliases_and_a_decentralized_one_gets_a_ring():
     Path("gossip.py").write_text("from distopt.optimizers.dpsgd import dpsgd\ndef mine(): return dpsgd(order='atc')\n")
     runs = [validate(each.config) for each in combine("optimizer=mine.py,DiLoCo,./gossip.py optimizer.window=3")]
@@ -67,6 +71,7 @@ def test_files_are_swept_with_aliases_and_a_decentralized_one_gets_a_ring():
     assert [each["topology"]["name"] for each in runs] == ["none", "none", "ring"]
 
 
+@pytest.mark.slow
 def test_search_spaces_are_guessed_within_what_the_factory_takes_unless_they_are_declared():
     edit("mine.py", "dtype=float):", "momentum=0.5, gain=2.0):\n    assert gain >= 1")
     (guessed,) = build_contenders(Overrides.parse([*BOOTH.split(), "optimizer=mine.py"]))
@@ -93,6 +98,7 @@ def test_a_wrong_search_space_is_refused(spaces, told):
         declared(Overrides.parse(["optimizer=mine.py"]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "told"),
     [
@@ -140,12 +146,14 @@ def test_a_wrong_name_is_told_with_the_right_ones(words, told):
         compose(words)
 
 
+@pytest.mark.slow
 def test_random_numbers_that_compilation_would_freeze_are_refused():
     edit("mine.py", "leaf.sum(0)", "leaf.sum(0) + __import__('numpy').random.normal(size=2)")
     with pytest.raises(ConfigError, match="two calls of its rules differ"):
         warnings_of("optimizer=mine.py")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["mine.py", "mine:scaled"])
 def test_resume_and_replay_use_the_copy_if_it_is_trusted(project, tmp_path, monkeypatch, capsys, name):
     monkeypatch.syspath_prepend(project)
@@ -191,6 +199,7 @@ def test_every_setting_that_names_code_needs_trust(tmp_path, config):
         trust.require(tmp_path, config, "--trust-code")
 
 
+@pytest.mark.slow
 def test_two_folders_keep_their_modules_of_one_name(project, tmp_path):
     other = shutil.copytree(project, tmp_path / "other")
     edit(other / "constants.py", "1", "2")
@@ -204,6 +213,7 @@ def test_two_folders_keep_their_modules_of_one_name(project, tmp_path):
         code.copies(tmp_path, config)
 
 
+@pytest.mark.slow
 def test_an_edit_does_not_reach_a_command_that_has_begun():
     with plugins.frozen():
         assert compose("optimizer=mine.py").optimizer.factor == 0.5
@@ -212,6 +222,7 @@ def test_an_edit_does_not_reach_a_command_that_has_begun():
     assert compose("optimizer=mine.py").optimizer.factor == 0.7
 
 
+@pytest.mark.slow
 def test_a_folder_is_composed_again_only_when_its_files_change():
     Path("conf/optimizer").mkdir(parents=True)
     Path("conf/optimizer/parent.yaml").write_text("defaults: [agn, _self_]\nwindow: 3\n")
@@ -221,6 +232,7 @@ def test_a_folder_is_composed_again_only_when_its_files_change():
     assert compose("optimizer=child", "conf").optimizer.window == 4
 
 
+@pytest.mark.slow
 def test_predict_and_hydras_own_options_take_a_file(capsys, monkeypatch):
     monkeypatch.setattr(sys, "argv", [])
     assert main(["predict", *BOOTH.split(), *BOTH.split()]) == 0
@@ -228,6 +240,7 @@ def test_predict_and_hydras_own_options_take_a_file(capsys, monkeypatch):
     assert "factor: 3" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_server_and_workers_that_cannot_see_the_files_get_them(project, tmp_path):
     words = f"{BOOTH} {BOTH} launcher.workers_per_actor=2 output={tmp_path} name=run".replace("=sim", "=ray").split()

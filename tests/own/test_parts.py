@@ -24,8 +24,9 @@ from distopt.search.tuning.contenders import build_contenders
 from distopt.training.building import build
 from distopt.training.checks.properties import sends_codes
 from scripts.tools.manual import DOCS, read
-from tests.marks import repetition
 from tests.own.sources import SGD, center, edit
+
+pytestmark = pytest.mark.slow
 
 PARTS = re.search(r"^# parts\.py\n(.*?)^```", read(DOCS / "reference" / "extending.md"), re.MULTILINE | re.DOTALL)[1]
 START, CURVATURES, RATE, WINDOW, ROUNDS, WORKERS = np.array([1.0, -2.0]), np.array([1.0, 3.0]), 0.01, 2, 4, 6
@@ -118,9 +119,7 @@ def test_a_part_computes_its_equations_and_an_edit_counts_as_its_setting_does(pr
     assert edited.summary["bytes_up"] == changed.summary["bytes_up"]
 
 
-@pytest.mark.parametrize(
-    "launcher", ["sim", pytest.param(SLOW_RAY, marks=[pytest.mark.threads, pytest.mark.repetition])]
-)
+@pytest.mark.parametrize("launcher", ["sim", pytest.param(SLOW_RAY, marks=pytest.mark.threads)])
 @each_kind
 def test_a_run_resumes_and_replays_from_its_copy_if_that_is_trusted(group, launcher, capsys):
     run = distopt.run(TASK, choose(group), f"launcher={launcher} checkpoint.every=1 name=one")
@@ -139,9 +138,7 @@ def test_a_run_resumes_and_replays_from_its_copy_if_that_is_trusted(group, launc
 
 
 @pytest.mark.ray
-@pytest.mark.parametrize(
-    "groups", [("compression", "schedule"), repetition(("fold", "attack")), repetition(("topology",))]
-)
+@pytest.mark.parametrize("groups", [("compression", "schedule"), ("fold", "attack"), ("topology",)])
 def test_real_workers_get_the_code(groups):
     overrides = [choose(group) for group in groups]
     real = distopt.run(TASK, *overrides, "launcher.workers_per_actor=3")

@@ -58,6 +58,7 @@ def test_strings_lists_and_mappings_mean_the_same(parts):
     assert (config.model.hidden, config.epochs, config.output) == ([3, 4], None, "a, b")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "runs"),
     [
@@ -93,6 +94,7 @@ def test_mistakes_are_told(call, told):
         call()
 
 
+@pytest.mark.slow
 def test_functions_closures_and_optax_objects_are_swept_and_replayed():
     closures = [(lambda factor: lambda: scaled(factor))(each) for each in (1.0, 0.5)]
     runs = distopt.sweep(BOOTH, optimizer=[*closures, partial(scaled, factor=0.5)], local=optax.sgd(0.01))
@@ -105,6 +107,7 @@ def test_functions_closures_and_optax_objects_are_swept_and_replayed():
     assert main(["replay", str(runs[0].folder)]) == 0
 
 
+@pytest.mark.slow
 def test_a_function_that_cannot_be_pickled_runs_with_a_warning():
     lock = threading.Lock()
     (warning,) = distopt.run(BOOTH, SGD, optimizer=lambda: lock and scaled()).info["warnings"]
@@ -113,6 +116,7 @@ def test_a_function_that_cannot_be_pickled_runs_with_a_warning():
         distopt.run(BOOTH, optimizer=lambda: lock and scaled(), launcher="ray")
 
 
+@pytest.mark.slow
 def test_equal_cells_have_one_hash_in_every_process_and_what_they_read_counts():
     cells = """
 import dataclasses, typing
@@ -137,6 +141,7 @@ assert "constants.py" in plugins.bundle_of("__main__:rule").files
     assert len({*first.split()}) == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("swept", "text", "count"),
     [
@@ -181,6 +186,7 @@ def cell(project, tmp_path):
         manager.shutdown_kernel()
 
 
+@pytest.mark.slow
 def test_a_notebook_tunes_its_function_and_shows_table_and_figure(cell, capsys):
     words = f"{BOOTH} {SGD} optimizer.window=2 target=30 trials=2 seeds=1 final_seeds=2"
     cell(MINE)

@@ -10,6 +10,8 @@ from distopt.runs.identity import select_reads
 from distopt.system.files import reads
 from tests.own.sources import center
 
+pytestmark = pytest.mark.slow
+
 METHOD = """\
 from pathlib import Path
 import jax

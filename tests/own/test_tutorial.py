@@ -16,6 +16,8 @@ from distopt.report.table import with_interval
 from scripts.tools.manual import DOCS, commands, read, write_sources
 from tests.own.sources import BOOTH, SGD, center, edit
 
+pytestmark = pytest.mark.slow
+
 PAGE = DOCS / "tutorials" / "new-optimizer.md"
 SMALL = "model=logistic workers=2,4 target=0.7 within=1 trials=1 final_seeds=2 launcher.width=1 evaluate.points=10"
 SMALL += " optimizer.window=2 local.learning_rate=0.02"

@@ -130,6 +130,7 @@ def test_the_law_knows_every_feature_and_mode():
     assert sorted([*NEUTRAL, *WITHOUT_NEUTRAL]) == sorted([*FEATURES, *get_args(ModeName)])
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 @pytest.mark.parametrize(("settings", "refused"), [row for rows in NEUTRAL.values() for row in rows])
 def test_a_rule_follows_its_equations_or_is_refused(settings, refused):
@@ -141,11 +142,13 @@ def test_a_rule_follows_its_equations_or_is_refused(settings, refused):
         np.testing.assert_allclose(center(train(part, settings)), follow_equations(part), rtol=1e-4, err_msg=part)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", PARTS)
 def test_an_overlap_only_delays_the_adoption(part):
     np.testing.assert_allclose(center(train(part, "optimizer.overlap=1")), follow_equations(part, 1), rtol=1e-4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("part", "settings", "reason"),
     [
@@ -162,6 +165,7 @@ def test_a_refusal_gives_its_reason(part, settings, reason):
         train(part, settings)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "worker",
     ["DELTA._replace(steps=steps)", "DELTA._replace(commit=lambda w, s: (each(lambda x: w.rate * x, w.end), s))"],
@@ -172,6 +176,7 @@ def test_a_refusal_names_what_the_server_of_a_region_lacks(worker):
         train("steps", "optimizer.regions=true")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("part", "blend", "differs"),
     [("layers", 0.5, True), ("noise", 0.5, False), ("noise", 0, False), ("steps", 0.5, False)],
@@ -182,6 +187,7 @@ def test_fragments_refuse_an_update_that_differs_on_a_flat_array(part, blend, di
         assert distopt.run(task, f"fragments.blend={blend}").finished
 
 
+@pytest.mark.slow
 def test_fragments_refuse_own_replies():
     task = "launcher=sim model=logistic steps=2 evaluate.points=1 optimizer=rules.py:rules optimizer.part=reply"
     with pytest.raises(ConfigError, match="replies of its own"):

@@ -13,6 +13,8 @@ from distopt.training.worker.batches import Itinerary
 from tests.pytorch import gloo_ranks
 from tests.pytorch.gloo_ranks import CLIP_NORM, DECAY, RATE, WINDOW, WORKERS
 
+pytestmark = pytest.mark.slow
+
 ROUNDS = 8
 
 

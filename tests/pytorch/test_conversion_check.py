@@ -121,6 +121,7 @@ class Harmless(Net):
         return sine(h) + self.gate * self.cache + (h.round() - h).detach()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "told"),
     [
@@ -137,6 +138,7 @@ def test_what_would_train_differently_is_refused(how, told):
         convert(lambda: Net(how), (5,), 5, "classes")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["branching", "selecting", "looping", "python_drop", "warm_up", "assigned_buffer"])
 def test_a_refusal_names_the_line(how):
     line = getattr(Net, how).__code__.co_firstlineno + 1
@@ -144,12 +146,14 @@ def test_a_refusal_names_the_line(how):
         convert(lambda: Net(how), (5,), 5, "classes")
 
 
+@pytest.mark.slow
 def test_a_graph_holds_for_batches_of_one_chunk():
     converted = convert(lambda: Net("chunking"), (5,), 5, "classes", strict=False)
     assert converted.differences(256) == []
     assert "a batch of 257 samples" in converted.differences(257)[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("operator", "factor", "kind"), [("tanh", 1.005, "outputs"), ("detach", 0.03, "gradients")])
 def test_a_small_error_of_an_operator_is_found(operator, factor, kind, monkeypatch):
     right = aten.OPERATORS[operator]
@@ -159,12 +163,14 @@ def test_a_small_error_of_an_operator_is_found(operator, factor, kind, monkeypat
         convert(lambda: Net("squashing"), (5,), 5, "classes")
 
 
+@pytest.mark.slow
 def test_an_operator_that_fails_only_at_zero_is_found(monkeypatch):
     monkeypatch.setitem(aten.OPERATORS, "sqrt", jnp.sqrt)
     with pytest.raises(ValueError, match=r"at a sample of zeros, and are not finite for first\.weight"):
         convert(lambda: Net("deviation"), (5,), 5, "classes")
 
 
+@pytest.mark.slow
 def test_harmless_habits_pass_and_the_check_leaves_the_weights_alone():
     converted = convert(lambda: Harmless(None), (5,), 5, "classes")
     assert converted.module.differences == []
@@ -209,6 +215,7 @@ class Ghost(torch.nn.Sequential):
 """
 
 
+@pytest.mark.slow
 def test_a_difference_means_eager_execution_or_else_must_be_accepted(tmp_path, monkeypatch):
     (tmp_path / "ghost.py").write_text(GHOST)
     monkeypatch.chdir(tmp_path)

@@ -5,10 +5,13 @@ import re
 import sys
 import threading
 
+import pytest
 import torch
 
 from distopt.adapters.pytorch import progress
 from tests.pytorch.conversions import convert
+
+pytestmark = pytest.mark.slow
 
 
 class Terminal(io.StringIO):

@@ -47,6 +47,7 @@ def test_a_module_whose_validation_step_needs_a_process_group_still_trains():
     assert "it calls torch.distributed" in warning
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("overrides", ["", f"{LOSS} {EAGER}"], ids=["converted", "eager with a loss"])
 def test_sync_batch_norm_is_refused_with_several_workers(overrides):
     with pytest.raises(ConfigError, match=r"SyncBatchNorm \(1\) is not synchronized.*conversion_check=warn"):
@@ -57,5 +58,6 @@ def test_sync_batch_norm_is_refused_with_several_workers(overrides):
     assert "SyncBatchNorm" not in str(warnings_of(alone))
 
 
+@pytest.mark.slow
 def test_batch_norm_gets_no_warning():
     assert list_warnings("normalized", f"model.synchronized=false {EAGER}") == []

@@ -111,6 +111,7 @@ def on_cpu(tmp_path_factory):
     return distopt.run(list_overrides("cpu"), output=tmp_path_factory.mktemp("cpu"))
 
 
+@pytest.mark.slow
 def test_it_trains_resumes_and_exports_as_on_the_cpu(tmp_path, on_cpu):
     SEEN.clear()
     first = distopt.run(list_overrides("lazy", "stop.updates=2 checkpoint.every=1"), output=tmp_path)
@@ -122,6 +123,7 @@ def test_it_trains_resumes_and_exports_as_on_the_cpu(tmp_path, on_cpu):
     assert_same_model(run, on_cpu)
 
 
+@pytest.mark.slow
 def test_running_out_of_memory_names_settings_and_the_run_resumes_on_the_cpu(tmp_path, on_cpu):
     failed = distopt.run(list_overrides("lazy", "model.fault=memory checkpoint.every=1"), output=tmp_path)
     assert failed.status == "failed"
@@ -148,6 +150,7 @@ class Transfers(TorchFunctionMode):
         return result
 
 
+@pytest.mark.slow
 def test_a_step_copies_each_parameter_and_gradient_once_and_no_frozen_weight():
     experiment = build_experiment("lazy")
     converted = experiment.problem.model.converted
@@ -164,6 +167,7 @@ def test_a_step_copies_each_parameter_and_gradient_once_and_no_frozen_weight():
     assert not transfers.counts["up", (50, 4)]
 
 
+@pytest.mark.slow
 def test_a_program_that_was_compiled_before_has_both_passes_on_the_device_in_the_runs_precision():
     experiment = build_experiment("lazy", "model.fault=autocast matmul_precision=high")
     task, arguments = experiment.problem.model, (*split_weights(experiment), (np.arange(8),), jax.random.key(0))
@@ -194,6 +198,7 @@ def lose_writes(monkeypatch):
     monkeypatch.setattr(executor.Executor, "move", move_initial)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("more", "cause"),
     [
@@ -272,6 +277,7 @@ def test_a_full_gpu_does_not_hide_the_others(monkeypatch):
     assert module_device._find_working_device("cuda") == "cuda:1"
 
 
+@pytest.mark.slow
 def test_running_statistics_are_checked_too():
     """The lazy device does not update them."""
     model = "tests.pytorch.dynamic"
@@ -283,6 +289,7 @@ def test_running_statistics_are_checked_too():
     assert "buffers for norm.running_" in warning
 
 
+@pytest.mark.slow
 def test_auto_warns_and_takes_the_cpu_if_cuda_fails(tmp_path, monkeypatch, on_cpu):
     monkeypatch.setattr(module_device, "_has_cuda", lambda: True)
     run = distopt.run(list_overrides("auto"), output=tmp_path)
@@ -308,6 +315,7 @@ def test_a_device_that_is_not_there_is_refused_before_anything_is_written(tmp_pa
     assert not list(tmp_path.glob("*/run.json"))
 
 
+@pytest.mark.slow
 def test_a_converted_module_beside_a_gpu_of_pytorch_says_how_to_use_it(monkeypatch):
     overrides = "launcher=sim model=tests.pytorch.dynamic:Plain dataset=tests.pytorch.dynamic:points"
     experiment = build(validate(compose(overrides)))
@@ -317,6 +325,7 @@ def test_a_converted_module_beside_a_gpu_of_pytorch_says_how_to_use_it(monkeypat
     assert build(validate(compose(f"{overrides} adapter.device=cuda"))).problem.model.eager
 
 
+@pytest.mark.slow
 def test_the_generator_of_a_device_follows_the_seed_and_is_left_as_it_was(monkeypatch):
     seeds, generator = [], torch.Generator()
     library = SimpleNamespace(get_rng_state=generator.get_state, set_rng_state=generator.set_state)
@@ -386,6 +395,7 @@ def test_matmul_precision_decides_tf32_during_a_step(precision, allowed):
     assert (matmul.allow_tf32, cudnn.allow_tf32, matmul.fp32_precision) == (False, True, "none")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("framework", [gpus.JAX, gpus.TORCH])
 def test_actors_and_trials_get_gpus_only_if_pytorch_can_use_them(monkeypatch, framework):
     monkeypatch.setattr(gpus, "has_gpu_build", framework.__eq__)
@@ -428,6 +438,7 @@ assert jax.numpy.ones(3).device == gpu
 """
 
 
+@pytest.mark.slow
 def test_jax_stays_on_the_cpu_beside_its_gpu(tmp_path):
     variables = os.environ | StandIns(tmp_path, 1).variables
     variables["PYTHONPATH"] += f"{os.pathsep}{os.getcwd()}"

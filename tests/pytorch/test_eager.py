@@ -50,6 +50,7 @@ CASES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES)
 def test_thirty_steps_equal_plain_pytorch(case, tmp_path, monkeypatch):
     name, data, loss, compute_loss, more = CASES[case]
@@ -86,6 +87,7 @@ def test_thirty_steps_equal_plain_pytorch(case, tmp_path, monkeypatch):
         assert run.summary["validation_loss_final"] == pytest.approx(expected, 1e-5)
 
 
+@pytest.mark.slow
 def test_one_warning_names_the_line():
     (warning,) = build_experiment("Routed").problem.model.warnings
     line = dynamic.Routed.forward.__code__.co_firstlineno + 5
@@ -132,6 +134,7 @@ def test_every_generator_follows_the_seed_and_is_left_as_it_was():
     assert before == [each.state() for each in randomness.list_globals()]
 
 
+@pytest.mark.slow
 def test_workers_and_steps_draw_their_own_numbers_and_equal_seeds_give_equal_bits(tmp_path):
     overrides = f"{list_overrides('Noisy')} optimizer=diloco optimizer.window=2 workers=3 steps=4 evaluate.points=1"
     first = distopt.run(f"{overrides} output={tmp_path}/first")
@@ -156,6 +159,7 @@ def test_a_call_between_forward_and_backward_pass_changes_no_bit(model):
     np.testing.assert_equal((outputs, state, executor.backward(ticket, inputs, cotangent)), expected)
 
 
+@pytest.mark.slow
 def test_a_step_runs_the_forward_pass_once_on_the_threads_that_were_set(monkeypatch):
     experiment, seen = build_experiment("Plain", f"{EAGER} adapter.threads=3"), []
     forward, before = dynamic.Plain.forward, torch.get_num_threads()
@@ -169,6 +173,7 @@ def test_a_step_runs_the_forward_pass_once_on_the_threads_that_were_set(monkeypa
     assert torch.get_num_threads() == before
 
 
+@pytest.mark.slow
 def test_threads_that_share_the_module_get_their_own_gradients():
     experiment, results = build_experiment("Noisy"), {}
     executor = load_executor(experiment)
@@ -254,6 +259,7 @@ def test_a_collate_fn_needs_an_eager_module(overrides, told):
         build(validate(compose(f"model={HERE}:Reader dataset={HERE}:sorted_pairs {overrides}")))
 
 
+@pytest.mark.slow
 def test_collated_samples_are_divided_by_key_and_by_label():
     problem = {"data": "utterances", "loss": "ctc"}
     experiment = build_experiment("Recognizer", "dataset.key=speaker dataset.partition=key", **problem)
@@ -263,6 +269,7 @@ def test_collated_samples_are_divided_by_key_and_by_label():
     assert data.keys.tolist() == [samples[number][1] for number in data.train[0]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("augmentation", ["fresh", "frozen"])
 def test_collated_training_samples_are_drawn_by_the_step_and_validation_samples_once(augmentation):
     experiment = build_experiment("Reader", f"dataset.augmentation={augmentation}", data="jittered")

@@ -27,6 +27,8 @@ from tests.marks import threads
 from tests.pytorch import dynamic, tiny, twins
 from tests.pytorch.eager import EAGER, HERE, build_experiment, list_overrides
 
+pytestmark = pytest.mark.slow
+
 SHORT = "workers=2 steps=4 batch_size=8 evaluate.points=1"
 METHODS = [f"optimizer={name}" for name in descriptions("optimizer")]
 METHODS += [f"optimizer=synchronous local=sgd compression={name}" for name in descriptions("compression")]

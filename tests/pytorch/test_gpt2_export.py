@@ -11,6 +11,8 @@ from distopt.cli import main
 from distopt.errors import ResultsError
 from distopt.models.gpt import GPT
 
+pytestmark = pytest.mark.slow
+
 torch = pytest.importorskip("torch")
 transformers = pytest.importorskip("transformers")
 

@@ -23,6 +23,7 @@ def gpu(monkeypatch):
     monkeypatch.setattr(torch.cuda, "is_available", lambda: True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("device", "overrides"),
     [
@@ -138,6 +139,7 @@ print(plugins.find("models", sys.argv[1] + ":OFFSET").device, sys.modules["torch
 """
 
 
+@pytest.mark.slow
 def test_a_file_may_be_the_first_to_import_torch():
     process = subprocess.run([sys.executable, "-c", FIRST_IMPORT, SCRIPT], capture_output=True, text=True, check=False)
     assert process.stdout == "cpu cuda\n", process.stderr

@@ -1,11 +1,14 @@
 """Where a function has no derivative or overflows, its conversion has PyTorch's gradient."""
 
 import numpy as np
+import pytest
 import torch
 from torch import nn
 from torch.nn import functional as f
 
 from tests.pytorch.conversions import results
+
+pytestmark = pytest.mark.slow
 
 ROWS = [[0.0, 0.0, 0.0, 0.0], [0.0, 2.0, 0.0, -1.0], [1.0, 1.0, 1.0, 1.0], [0.5, -0.25, 1.5, 0.75]]
 FUNCTIONS = {

@@ -23,8 +23,9 @@ from distopt.training.plan.loading import tokenizer
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.worker_programs import Replica
 from scripts.tools.processes import distopt as command
-from tests.marks import repetition
 from tests.pytorch import tiny
+
+pytestmark = pytest.mark.slow
 
 SMALL = ["model=hf", "launcher=sim", "workers=2", "steps=12", "evaluate.points=1", "local.learning_rate=0.01"]
 SMALL += ["optimizer=averaging", "optimizer.window=3", "output=out"]
@@ -54,7 +55,7 @@ def losses(run):
 
 @pytest.mark.parametrize(
     ("family", "more"),
-    [("gpt2", [LORA]), repetition("gpt_neox", []), repetition("llama", [LORA]), repetition("mixtral", [])],
+    [("gpt2", [LORA]), ("gpt_neox", []), ("llama", [LORA]), ("mixtral", [])],
 )
 def test_a_language_model_starts_and_ends_with_the_loss_that_transformers_computes(folders, family, more):
     words = [*TEXT, f"model.id={folders[family]}", *more]
@@ -70,7 +71,7 @@ def test_a_language_model_starts_and_ends_with_the_loss_that_transformers_comput
     np.testing.assert_allclose(run.predict_proba("the class")[0], expected, atol=1e-5)
 
 
-@pytest.mark.parametrize(("family", "more"), [("bert", []), repetition("gpt2", [LORA])])
+@pytest.mark.parametrize(("family", "more"), [("bert", []), ("gpt2", [LORA])])
 def test_a_classifier_learns_a_table_of_texts_and_is_exported_with_its_labels(folders, family, more):
     texts = [f"{'the ' * (i % 5)}{('class', 'loop')[i % 2]}" for i in range(80)]
     pd.DataFrame({"review": texts, "label": ["noun", "verb"] * 40}).to_csv("mine.csv", index=False)
@@ -132,7 +133,7 @@ def test_patterns_freeze_parameters(folders):
     assert names.keys() == {"transformer.wpe.weight", "transformer.ln_f.weight", "transformer.ln_f.bias"}
 
 
-@pytest.mark.parametrize("exports", [False, repetition(True)])
+@pytest.mark.parametrize("exports", [False, True])
 def test_a_moved_lora_run_finds_its_base_model(folders, tmp_path, monkeypatch, exports):
     shutil.copytree(folders["gpt2"], tmp_path / "first" / "base")
     monkeypatch.chdir("first")

@@ -11,8 +11,9 @@ import distopt
 from distopt.errors import ConfigError
 from distopt.trained.export import usage_of
 from tests.datasets.images import pictured, read
-from tests.marks import repetition
 from tests.pytorch import tiny
+
+pytestmark = pytest.mark.slow
 
 SMALL = "model=hf launcher=sim optimizer=sequential workers=1 steps=6 evaluate.points=1 local.learning_rate=0.02"
 SMALL += " model.lora.rank=2"
@@ -34,7 +35,7 @@ def followed(run, folder, **given):
     return space
 
 
-@pytest.mark.parametrize(("family", "more"), [("vit", ""), repetition("resnet", "model.lora.targets=[convolution]")])
+@pytest.mark.parametrize(("family", "more"), [("vit", ""), ("resnet", "model.lora.targets=[convolution]")])
 def test_images_get_the_models_preprocessing_and_both_exports_agree(family, more):
     torch.manual_seed(0)
     transformers.AutoModelForImageClassification.from_config(CONFIGS[family]()).save_pretrained("tiny")
@@ -55,7 +56,7 @@ def test_images_get_the_models_preprocessing_and_both_exports_agree(family, more
         distopt.run(f"{SMALL} model.id=./tiny dataset=pydoc")
 
 
-@pytest.mark.parametrize(("family", "more"), [("bert", "model.lora.targets=[query,dense]"), repetition("gpt2", "")])
+@pytest.mark.parametrize(("family", "more"), [("bert", "model.lora.targets=[query,dense]"), ("gpt2", "")])
 def test_an_adapter_holds_the_new_head_of_a_text_classifier(tmp_path, family, more):
     texts = ["the class", "a loop", "not an object"]
     pd.DataFrame({"text": texts * 10, "label": ["x", "y", "z"] * 10}).to_csv("mine.csv", index=False)

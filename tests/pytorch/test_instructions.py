@@ -131,6 +131,7 @@ def collated(tokenizer, conversations):
     return batch
 
 
+@pytest.mark.slow
 def test_thirty_steps_equal_pytorchs(folder):
     train, held_out = chats(12)[:8], chats(12)[8:]
     written({"messages": each} for each in train)
@@ -161,6 +162,7 @@ def lora(folder):
     return [*SMALL, f"model.id={folder}", "optimizer.window=2", *words.split()]
 
 
+@pytest.mark.slow
 def test_an_adapter_is_exported_alone(folder):
     run = distopt.run([*lora(folder), "optimizer=averaging"])
     adapter, messages = run.export(adapter=True), said("the loop")
@@ -178,12 +180,14 @@ def test_an_adapter_is_exported_alone(folder):
         run.export(adapter)
 
 
+@pytest.mark.slow
 def test_the_chat_template_can_be_switched_off(folder):
     written([{"prompt": "the", "completion": " class"}] * 5)
     config = validate(compose([*SMALL, f"model.id={folder}", "adapter.chat_template=false"]))
     assert shown(loading.loaded(config)) == "the{ class<end>}"
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_a_run_on_ray_replays(folder, tmp_path):
     distopt.run([*lora(folder), "launcher=ray", "optimizer=adag", "name=real", "checkpoint.every=2"])

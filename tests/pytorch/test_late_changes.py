@@ -65,6 +65,7 @@ def test_a_change_that_no_rehearsal_finds_fails_in_its_step(how, told):
         take_steps(experiment, 21)
 
 
+@pytest.mark.slow
 def test_it_ends_the_run_unless_the_user_accepts_it(tmp_path, capsys):
     overrides = list_overrides("Surprising", "model.how=switches workers=1 steps=24 evaluate.points=1")
     failed = distopt.run(overrides, output=tmp_path)
@@ -93,6 +94,7 @@ def test_a_count_outside_the_module_prevents_a_conversion(where, told):
     assert f"changes `{told}`" in side_effects.find_obstacle(wrapped, np.ones((2, 6), np.float32), training=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("launcher", ["sim", threads("ray")])
 def test_workers_unfreeze_at_their_own_steps_and_the_run_replays(launcher, tmp_path, capsys):
     more = f"launcher={launcher} optimizer=averaging optimizer.window=6 workers=2 evaluate.points=1 local=adamw"
@@ -104,6 +106,7 @@ def test_workers_unfreeze_at_their_own_steps_and_the_run_replays(launcher, tmp_p
     assert "identical" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "method", ["optimizer=downpour", "optimizer=dpsgd", threads("optimizer=synchronous launcher=ray")]
 )
@@ -113,12 +116,14 @@ def test_a_constraint_holds_with_several_workers(method, tmp_path):
     assert 0.85 < np.linalg.norm(run.params["2.weight"], axis=1).max() < 1.0
 
 
+@pytest.mark.slow
 def test_the_mean_of_the_workers_keeps_a_constant_exact(tmp_path):
     run = distopt.run(list_overrides("Refreshing", "workers=3 steps=13 evaluate.points=1"), output=tmp_path)
     exported = load_file(run.export())
     assert (exported["salt"], exported["seen"]) == (2**30 + 1, 13)
 
 
+@pytest.mark.slow
 def test_a_stale_write_counts_less():
     initial = Statistic("w:written", "float32", (), np.float32(0).tobytes())
     rules = apply_carried_writes(carrying(synchronous(local=optax.sgd(0.0)), (initial,), each=False))
@@ -128,6 +133,7 @@ def test_a_stale_write_counts_less():
     assert rules.server.update(commits, rules.server.init(center, 2), center).center["w"] == 10 - (2 + 8 / 4) / 2
 
 
+@pytest.mark.slow
 def test_compression_leaves_only_the_unused_parameters_alone(tmp_path):
     more = "optimizer=synchronous compression=topk local=adamw local.weight_decay=0.1 workers=2 steps=4"
     experiment = build_late("Probing", more)
@@ -143,6 +149,7 @@ def test_a_server_without_names_is_refused(model, told):
         build_late(model, "launcher=ray launcher.servers=2 optimizer=synchronous local=adamw local.weight_decay=0.1")
 
 
+@pytest.mark.slow
 def test_only_a_gradient_that_is_0_throughout_is_missing():
     gradient = {name: np.zeros(5000, np.float32) for name in ("unused", "used", "sparse")}
     gradient["used"][0], gradient["sparse"][1] = USED_ZERO, 1

@@ -74,6 +74,7 @@ def evaluate_export(run):
     return values | {"size": logits.abs().mean(), "spread": logits.square().mean()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "execution", "columns", "warning"),
     [
@@ -102,6 +103,7 @@ def test_a_validation_step_that_is_not_used_is_named():
     assert any("no attribute 'trainer'" in warning and "validation_step" in warning for warning in task.warnings)
 
 
+@pytest.mark.slow
 def test_a_loss_may_return_metrics_in_evaluation_only(tmp_path):
     overrides = f"model={dynamic.__name__}:Plain adapter.execution=eager {DATA} model.loss={__name__}"
     run = distopt.run(f"{overrides}:mixup debug=true", output=tmp_path)

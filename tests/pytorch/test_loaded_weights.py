@@ -5,6 +5,8 @@ import pytest
 
 import distopt
 
+pytestmark = pytest.mark.slow
+
 NET = """\
 import numpy as np
 import torch

@@ -17,7 +17,6 @@ from distopt.errors import ConfigError, ResultsError
 from distopt.training.building import build
 from scripts.tools.processes import distopt as command
 from tests.launchers.ray.replays import run_here
-from tests.marks import repetition
 
 MODELS = """
 import os
@@ -121,6 +120,7 @@ def in_pytorch(module, file):
         return module.eval()(torch.tensor(IMAGES / 16, dtype=torch.float32)[:, None]).softmax(1).numpy()
 
 
+@pytest.mark.slow
 def test_a_trained_module_loads_into_pytorch_and_predicts_the_same(models):
     run = distopt.run([*SMALL, "model=nets.py:Net", "micro_batch_size=16"])
     assert run.summary["validation_accuracy_final"] > 0.9
@@ -132,6 +132,7 @@ def test_a_trained_module_loads_into_pytorch_and_predicts_the_same(models):
     assert again.evals.query("split == 'validation'")["accuracy"].iloc[0] == run.summary["validation_accuracy_final"]
 
 
+@pytest.mark.slow
 def test_a_parameter_that_forward_registers_is_drawn_with_the_seed(models):
     torch.manual_seed(1)
     module = models.Late()
@@ -141,6 +142,7 @@ def test_a_parameter_that_forward_registers_is_drawn_with_the_seed(models):
         np.testing.assert_array_equal(weights[name], expected.detach())
 
 
+@pytest.mark.slow
 def test_the_seed_of_a_run_is_pytorchs(models):
     torch.manual_seed(3)
     expected = models.mlp(shape=None, classes=10)[0].weight.detach().numpy()
@@ -151,7 +153,8 @@ def test_the_seed_of_a_run_is_pytorchs(models):
     assert len(set(first)) == 2
 
 
-@pytest.mark.parametrize("family", [repetition("resnet"), "vit"])
+@pytest.mark.slow
+@pytest.mark.parametrize("family", ["resnet", "vit"])
 def test_image_models_learn(family):
     run = distopt.run([*SMALL, f"model=nets.py:{family}"])
     assert run.info["execution"] == "converted"
@@ -159,6 +162,7 @@ def test_image_models_learn(family):
     assert losses.iloc[-1] < 0.75 * losses.iloc[0]
 
 
+@pytest.mark.slow
 def test_tied_weights_are_one_parameter_and_two_keys():
     run = distopt.run([*SMALL, "model=nets.py:Bytes", "dataset=pydoc", "dataset.context=8", "steps=20"])
     assert run.params.keys() == {"embedding.weight", "head.bias"}
@@ -166,6 +170,7 @@ def test_tied_weights_are_one_parameter_and_two_keys():
     assert len((run.folder / "sample.txt").read_text()) > 100
 
 
+@pytest.mark.slow
 def test_init_from_brings_frozen_weights_which_no_run_stores(models, tmp_path):
     torch.manual_seed(5)
     (given := models.Net(10))(torch.rand(2, 1, 8, 8))
@@ -186,12 +191,14 @@ def test_init_from_brings_frozen_weights_which_no_run_stores(models, tmp_path):
         distopt.run([*words, "init_from=start.safetensors"])
 
 
+@pytest.mark.slow
 def test_frozen_weights_are_shared_with_the_device():
     converted = built("model=nets.py:Net", "model.frozen=true").problem.model.converted
     host, device = converted.frozen["conv.weight"], converted.on_device["conv.weight"]
     assert jax.default_backend() != "cpu" or device.unsafe_buffer_pointer() == host.ctypes.data
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_workers_import_neither_the_file_nor_torch_and_the_run_replays(tmp_path, monkeypatch):
     monkeypatch.setenv("IMPORTED_BY", str(tmp_path / "imports"))
@@ -202,6 +209,7 @@ def test_workers_import_neither_the_file_nor_torch_and_the_run_replays(tmp_path,
     assert "identical" in command("replay", "results/real", cwd=tmp_path).stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "told"),
     [

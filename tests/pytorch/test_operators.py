@@ -187,6 +187,7 @@ KINDS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_outputs_gradients_and_buffers_equal_pytorchs(kind):
     torch.manual_seed(0)
@@ -199,6 +200,7 @@ def test_outputs_gradients_and_buffers_equal_pytorchs(kind):
             assert np.linalg.norm(ours - theirs) <= 2e-5 * np.linalg.norm(theirs), part
 
 
+@pytest.mark.slow
 def test_dropout_follows_its_key_and_keeps_the_mean():
     module = nn.Sequential(nn.Dropout(0.25), nn.Dropout(0.25))
     graph = export.exported(Wrapped(module, lambda module, x: module(x)), torch.ones(2, 4000), training=True).graph
@@ -209,6 +211,7 @@ def test_dropout_follows_its_key_and_keeps_the_mean():
     assert float(one.mean()) == pytest.approx(1, abs=0.03)
 
 
+@pytest.mark.slow
 def test_draws_have_pytorchs_distributions():
     def draws(_, x):
         ones, chances = x[:, 0], x * torch.arange(1.0, 4)
@@ -228,6 +231,7 @@ def test_an_unknown_argument_is_refused_by_name():
     assert "leak" in told
 
 
+@pytest.mark.slow
 def test_convolutions_have_the_layout_that_is_fast_within_loops():
     """With PyTorch's layout, recomputing the running statistics of a CNN takes twenty times as long."""
     x, weight = np.zeros((1, 2, 5, 5), "f"), np.zeros((3, 2, 3, 3), "f")

@@ -8,7 +8,7 @@ from tests.launchers.ray.network_runs import arguments, assert_replayed
 from tests.pytorch.tutorial import blocks
 
 WHY = unavailable()
-pytestmark = [pytest.mark.ray, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
+pytestmark = [pytest.mark.slow, pytest.mark.ray, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
 
 WITNESS = """
 import os

@@ -23,6 +23,7 @@ def test_the_bound_is_that_of_the_extra():
     assert f'"torch>={OLDEST[0]}.{OLDEST[1]}"' in (Path(__file__).parents[2] / "pyproject.toml").read_text()
 
 
+@pytest.mark.slow
 def test_a_jax_model_trains():
     assert distopt.run("launcher=sim model.hidden=[11] steps=10 evaluate.points=1").status == "done"
 

@@ -58,6 +58,7 @@ def compare_with_pytorch(experiment, key):
     return float(np.ravel(outputs)[0]) / expected.item()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("overrides", ["adapter.execution=eager", "adapter.execution=converted"])
 def test_layers_keep_the_modes_that_the_constructor_set(overrides):
     ratio = compare_with_pytorch(build_tuned(overrides), jax.random.key(1))
@@ -71,6 +72,7 @@ def test_a_returned_metric_is_no_loss(returns, ratio):
     assert any("without a gradient" in text for text in experiment.problem.model.warnings) == (returns == "accuracy")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("dtype", "execution"), [("float16", "eager"), ("float16", "auto"), ("bfloat16", "eager")])
 def test_float16_is_refused_for_lack_of_loss_scaling(dtype, execution):
     with pytest.raises(ConfigError, match=r"no loss scaling.*bfloat16") if dtype == "float16" else nullcontext():
@@ -99,6 +101,7 @@ class Counting(Tuned):
         return functional.cross_entropy(self(batch[0]), batch[1]) * min(1, (1 + self.steps) / 10)
 
 
+@pytest.mark.slow
 def test_a_count_that_a_training_step_keeps_advances():
     experiment = build_tuned("", "Counting")
     params, state, _ = draw_initial_values(experiment)

@@ -13,6 +13,8 @@ from distopt.training.building import build
 from distopt.training.worker.batches import Itinerary
 from scripts.tools.manual import DOCS, read
 
+pytestmark = pytest.mark.slow
+
 SECTION = read(DOCS / "reference" / "extending.md").partition("### Parameter groups")[2].partition("\n## ")[0]
 IN_PYTORCH, RECIPE = re.findall(r"^```py\w*\n(.*?)^```", SECTION, re.MULTILINE | re.DOTALL)
 STEPS = 20

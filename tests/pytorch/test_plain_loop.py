@@ -13,8 +13,9 @@ from distopt.config import compose, validate
 from distopt.system import randomness
 from distopt.training.building import build
 from distopt.training.worker.batches import Itinerary
-from tests.marks import repetition
 from tests.pytorch import doubtful, dynamic, late
+
+pytestmark = pytest.mark.slow
 
 STEPS, RATE, MOMENTUM, DECAY = 50, 0.1, 0.5, 0.02
 SETTINGS = (
@@ -100,9 +101,9 @@ def test_a_module_equals_a_plain_loop_in_each_execution_that_accepts_it(kind, tm
         (late.Renorming, AT_WORKER),
         (late.Pruning, AT_WORKER),
         (late.Clamping, f"{AT_WORKER} micro_batch_size=4"),
-        repetition(late.Satisfied, AT_WORKER),
-        repetition(dynamic.Routed, AT_WORKER),
-        repetition(late.Refreshing, AT_WORKER),
+        (late.Satisfied, AT_WORKER),
+        (dynamic.Routed, AT_WORKER),
+        (late.Refreshing, AT_WORKER),
     ],
 )
 def test_so_it_does_where_the_workers_take_the_steps(kind, method, tmp_path):

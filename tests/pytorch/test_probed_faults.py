@@ -31,6 +31,7 @@ class Clamped(nn.Linear):
         return super().forward(x).sigmoid().clamp(1e-6, 1 - 1e-6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("execution", ["converted", "eager"])
 def test_a_clamped_sigmoid_trains_as_with_binary_cross_entropy(tmp_path, execution):
     training = "optimizer=sequential workers=1 local=sgd local.learning_rate=0.5 batch_size=128 steps=10"
@@ -78,11 +79,13 @@ class Sampling(nn.Linear):
         return super().forward(x + torch.randn_like(x))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("execution", ["converted", "eager"])
 def test_batch_normalization_without_running_statistics_trains(execution):
     assert list_doubts(ask("untracked", f"adapter.execution={execution}")) == [USES_STATISTICS]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("model", "execution"), [("Recurrent", "eager"), ("Attending", "converted")])
 def test_a_layer_without_batch_first_is_refused(model, execution):
     assert list_faults(ask(model, f"adapter.execution={execution}")) == [MIXES]
@@ -109,6 +112,7 @@ def balanced(model, batch):
     return cross_entropy(logits, batch[1]) + model.training * 20 * (shares * (2 * shares).log()).sum()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("loss", "execution", "is_refused"),
     [("of_chosen", "eager", False), ("balanced", "eager", True), ("balanced", "converted", True)],
@@ -130,6 +134,7 @@ class Labelled(nn.Sequential):
         return logits, None if targets is None else cross_entropy(logits, targets, label_smoothing=self.smoothing)
 
 
+@pytest.mark.slow
 def test_an_argument_for_labels_is_a_fault_only_if_its_loss_differs():
     request = f"launcher=sim model={__name__}:Labelled"
     assert list_doubts(request) == []

@@ -79,6 +79,7 @@ def list_overrides(model, function):
     return [f"model={__name__}:{model}", f"dataset={__name__}:pairs", f"model.loss={__name__}:{function}"]
 
 
+@pytest.mark.slow
 def test_steps_and_export_equal_those_of_a_seeded_script(tmp_path):
     overrides = "launcher=sim optimizer=sequential local=sgd local.learning_rate=0.1 steps=3 batch_size=8 seed=5"
     run = distopt.run([*list_overrides("Aliased", "loss"), *overrides.split(), f"output={tmp_path}"])
@@ -95,6 +96,7 @@ def test_steps_and_export_equal_those_of_a_seeded_script(tmp_path):
         torch.testing.assert_close(exported[name], parameter.detach())
 
 
+@pytest.mark.slow
 def test_the_check_finds_a_lost_gradient_although_ids_are_floats(monkeypatch):
     monkeypatch.setattr(Aliases, "replace", lambda self, value: value)
     with pytest.raises(ConfigError, match="table gets a gradient in PyTorch, and none after conversion"):
@@ -143,6 +145,7 @@ def test_a_named_tuple_keeps_its_names_where_its_class_is_missing():
     assert torch.equal(batch.senders[0], A)
 
 
+@pytest.mark.slow
 def test_a_buffer_that_training_updates_and_evaluation_reads_is_found():
     class Centered(torch.nn.Module):
         def __init__(self):

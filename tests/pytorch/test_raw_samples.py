@@ -23,7 +23,6 @@ from distopt.config import compose, validate
 from distopt.training.building import build
 from distopt.training.checks import probes
 from distopt.training.plan.loading import loaded
-from tests.marks import repetition
 from tests.pytorch import tiny
 from tests.trained.exports import predictions, score
 
@@ -85,9 +84,8 @@ def exported(run, module):
     return module.eval().requires_grad_(False)
 
 
-@pytest.mark.parametrize(
-    ("make", "shape"), [(Cnn, [3, 8, 8]), repetition(vit, [3, 8, 8]), repetition(Recurrent, [3, 5])]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize(("make", "shape"), [(Cnn, [3, 8, 8]), (vit, [3, 8, 8]), (Recurrent, [3, 5])])
 def test_the_samples_of_a_dataset_reach_a_module_unchanged(make, shape):
     run = distopt.run(
         [*f"{SMALL} {OBJECTS} model={__name__}:{make.__name__}".split(), f"+dataset.arguments.shape={shape}"]
@@ -98,6 +96,7 @@ def test_the_samples_of_a_dataset_reach_a_module_unchanged(make, shape):
     assert not run.info["warnings"]
 
 
+@pytest.mark.slow
 def test_an_mlp_with_a_softmax_learns_a_channels_first_file_and_a_stored_run_predicts_as_it_did():
     x, y = samples().tensors
     np.savez("mine.npz", train_x=x.numpy(), train_y=y.numpy())
@@ -117,6 +116,7 @@ def test_an_mlp_with_a_softmax_learns_a_channels_first_file_and_a_stored_run_pre
     assert "adapter.channels=null keeps it" in warning
 
 
+@pytest.mark.slow
 def test_a_binary_classifier_may_end_in_a_sigmoid():
     x, y = samples().tensors
     np.savez("mine.npz", train_x=x.numpy(), train_y=(y := y[:, None] % 2).numpy())
@@ -127,6 +127,7 @@ def test_a_binary_classifier_may_end_in_a_sigmoid():
     assert score(run, "accuracy") == pytest.approx((found == y.numpy()).mean())
 
 
+@pytest.mark.slow
 def test_a_language_model_of_bytes():
     Path("mine.txt").write_bytes(text := tiny.TEXT.encode("ascii", "ignore")[:801])
     words = "dataset=text dataset.file=mine.txt dataset.context=8 dataset.validation_fraction=0.1"
@@ -160,6 +161,7 @@ class Lit(torch.nn.Sequential):
 """
 
 
+@pytest.mark.slow
 def test_the_driver_of_real_workers_probes_a_module():
     Path("lit.py").write_text(LIGHTNING)
     request = "model=lit.py launcher=ray workers=2 conversion_check=warn"
@@ -183,6 +185,7 @@ def llama(folder):
     return tokenizer
 
 
+@pytest.mark.slow
 def test_a_sharded_language_model_with_bos_trains_offline(tmp_path, monkeypatch):
     commit, download, asked = "c" * 40, huggingface_hub.hf_hub_download, []
     llama(tmp_path / "models--own--llama" / "snapshots" / commit)
@@ -219,6 +222,7 @@ def test_each_document_and_block_begins_with_one_bos(spelled):
     assert (tokenizer.bos_token_id in loaded(config).train[0][:]) == bool(spelled)
 
 
+@pytest.mark.slow
 def test_a_pretrained_classifier_keeps_its_outputs_also_for_some_of_its_classes(tmp_path):
     names, lines = np.array(["low", "medium", "high"]), [each.strip() for each in tiny.TEXT.splitlines()]
     config = transformers.BertConfig(**tiny.WORDS, initializer_range=0.5, id2label=dict(enumerate(names.tolist())))
@@ -240,6 +244,7 @@ def test_a_pretrained_classifier_keeps_its_outputs_also_for_some_of_its_classes(
     assert not any(tmp_path.name.encode() in file.read_bytes() for file in folder.iterdir())
 
 
+@pytest.mark.slow
 def test_a_regression_on_texts_tells_the_units_of_its_target(tmp_path):
     table = pd.DataFrame({"text": ["the " * (i % 5) + "class" for i in range(40)], "label": np.arange(40) % 5 * 7.5})
     table.to_csv("mine.csv", index=False)

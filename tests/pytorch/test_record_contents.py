@@ -65,6 +65,7 @@ def test_calls_with_different_arguments_are_the_same_in_every_file_format():
         np.testing.assert_equal(data.train, first.train)
 
 
+@pytest.mark.slow
 def test_an_empty_list_is_no_call():
     record = {"messages": [message | {"tool_calls": []} for message in said("q", "r")]}
     template = TURNS.replace(CONTENT, "{{ 'call' if 'tool_calls' in m else m.content }}")

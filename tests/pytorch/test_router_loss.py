@@ -9,7 +9,8 @@ import distopt
 from distopt.config import compose, validate
 from distopt.training.building import build
 from distopt.training.worker.batches import Itinerary
-from tests.marks import repetition
+
+pytestmark = pytest.mark.slow
 
 SIZES = {"hidden_size": 8, "intermediate_size": 8, "num_hidden_layers": 1, "num_attention_heads": 2, "vocab_size": 50}
 SIZES |= {"num_key_value_heads": 2, "num_local_experts": 4, "router_aux_loss_coef": 3.0, "output_router_logits": True}
@@ -19,7 +20,7 @@ def make_model():
     return transformers.MixtralForCausalLM(transformers.MixtralConfig(initializer_range=0.3, **SIZES))
 
 
-@pytest.mark.parametrize(("execution", "parts"), [("eager", 1), ("eager", 2), repetition("converted", 1)])
+@pytest.mark.parametrize(("execution", "parts"), [("eager", 1), ("eager", 2), ("converted", 1)])
 def test_a_step_equals_that_of_transformers(execution, parts, tmp_path):
     np.save(tmp_path / "tokens.npy", np.arange(400) * 7 % 50)
     overrides = f"launcher=sim dataset=tokens dataset.file={tmp_path}/tokens.npy dataset.context=8 workers=1 steps=1 "

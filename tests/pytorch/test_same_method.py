@@ -48,6 +48,7 @@ def assert_same(actual, in_flax, model, tolerance=1e-6):
         np.testing.assert_allclose(named(actual)[name], expected, rtol=1e-4, atol=tolerance, err_msg=f"{model} {name}")
 
 
+@pytest.mark.slow
 def test_the_networks_have_the_same_gradient():
     def compute_gradient(model):
         task, batch = build_twin(model).problem.model, tuple(array[:8] for array in load_data().train)
@@ -73,6 +74,7 @@ def take_step(model, overrides):
     return compile_quickly(step)(draw_tree(model, 1), draw_tree(model, 0))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", [*descriptions("local"), "sgd local.max_norm=1", "muon local.rms=0.2"])
 def test_an_inner_optimizer_takes_the_same_step(method):
     overrides = f"local={method} local.weight_decay=0.1"
@@ -81,6 +83,7 @@ def test_an_inner_optimizer_takes_the_same_step(method):
         assert_same(take_step(model, overrides), expected, model)
 
 
+@pytest.mark.slow
 def test_muon_and_max_norm_are_those_of_pytorch():
     weights, gradient = draw_tree("Torch", 0), draw_tree("Torch", 1)
     actual = take_step("Torch", "local=muon")
@@ -119,6 +122,7 @@ EXCHANGES += [f"optimizer=diloco fragments.count=3 fragments.pattern={pattern}" 
 EXCHANGES += ["optimizer=diloco fragments.count=2 compression=int8", "optimizer=choco"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("overrides", EXCHANGES)
 def test_workers_send_the_same_bytes(overrides):
     expected, expected_center = exchange_once("Linen", overrides)
@@ -130,12 +134,14 @@ def test_workers_send_the_same_bytes(overrides):
             jax.tree.map(partial(np.testing.assert_allclose, atol=1e-5, err_msg=model), message, expected)
 
 
+@pytest.mark.slow
 def test_powersgd_sends_the_bytes_of_its_formula():
     matrices, vectors = [(20, 8), (3 * 8, 12), (12, 24), (24, 6)], 12 + 12 + 6
     message = shapes(build_twin("Torch", "compression=powersgd compression.rank=2")).message
     assert tree_bytes(message) == 4 * (2 * np.sum(matrices) + vectors)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rank", [None, 2])
 def test_the_layout_of_gpt2_and_of_its_lora_is_that_of_their_layers(tmp_path, rank):
     (tmp_path / "mine.txt").write_text(tiny.TEXT)

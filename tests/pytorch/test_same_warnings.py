@@ -39,6 +39,7 @@ def list_warnings(request, execution):
     return [re.sub(r"\d+\.\d+", "NUMBER", warning) for warning in warnings]  # which rounding may change
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("request_", EXPECTED, ids=lambda request: request.replace(f"{doubtful.__name__}:", ""))
 def test_both_executions_warn_alike(request_):
     warnings = list_warnings(request_, "eager")
@@ -46,6 +47,7 @@ def test_both_executions_warn_alike(request_):
     assert list_warnings(request_, "converted") == warnings
 
 
+@pytest.mark.slow
 def test_the_law_holds_for_all_other_modules_that_both_accept():
     accepted = []
     for name in CLASSES:
@@ -72,6 +74,7 @@ def test_of_the_tensors_that_a_pass_makes_only_parameters_are_meant_to_train(req
     assert any(UNTRAINED in warning for warning in list_warnings(request_, "eager")) == warns
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("execution", ["eager", "converted"])
 @pytest.mark.parametrize(
     ("model", "told"), [("Balancing", r"its output \[1\] is not added"), ("synchronized", "is not synchronized")]

@@ -1,7 +1,11 @@
 """The frozen weights of a converted model over several devices."""
 
+import pytest
+
 from tests.launchers.four_devices import four_devices
 from tests.launchers.shard_shapes import watch_shards
+
+pytestmark = pytest.mark.slow
 
 NET = """
 from torch import nn

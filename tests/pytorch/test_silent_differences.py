@@ -8,6 +8,8 @@ from distopt.errors import ConfigError
 from distopt.training.building import build
 from distopt.training.checks import probes
 
+pytestmark = pytest.mark.slow
+
 pytest.importorskip("torch")
 
 MODELS = """

@@ -12,6 +12,8 @@ from distopt.training.building import build
 from distopt.training.pipeline import factories
 from tests.pytorch import tiny
 
+pytestmark = pytest.mark.slow
+
 EXPORT = "distopt.adapters.pytorch.export.exported"
 SMALL = ["launcher=sim", "optimizer=sequential", "optimizer.window=2", "steps=2", "evaluate.points=1", "seed=1"]
 

@@ -85,6 +85,7 @@ def test_a_block_is_as_long_as_the_longest_document(monkeypatch, longest, place,
     assert load(records, NO_LIMIT).shape == (block,)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reader", ["csv", "jsonl", "parquet", "arrow"])
 def test_every_table_has_the_context_of_its_model(reader):
     words = [f"dataset={reader}", "dataset.file=texts"]
@@ -100,6 +101,7 @@ def test_positions_that_a_model_reserves_are_not_counted(tmp_path):
     assert json.loads((tmp_path / describing.RESULT).read_text())["context"] == tiny.CONTEXT - 2
 
 
+@pytest.mark.slow
 def test_predictions_read_longer_texts_than_training_had_and_a_stored_run_keeps_its_length(tmp_path):
     pd.DataFrame(label([3, 5] * 10)).to_csv("mine.csv", index=False)
     run = distopt.run(SHORT, f"model.id={tiny.saved('bert', tmp_path)} dataset.file=mine.csv")
@@ -116,6 +118,7 @@ def test_predictions_read_longer_texts_than_training_had_and_a_stored_run_keeps_
     assert loading.loaded(config | {"resume": str(run.folder)}).shape == (4,)
 
 
+@pytest.mark.slow
 def test_a_template_that_never_ends_a_turn_is_refused(tmp_path):
     folder, tokenizer = tiny.saved("gpt2", tmp_path), tiny.tokenizer()
     turns = "{% for m in messages %}{{ '[u]' if m.role == 'user' else '[a]' }}{{ m.content }}{% endfor %}"

@@ -10,6 +10,8 @@ from distopt.cli import main
 from scripts.tools.manual import commands
 from tests.pytorch.tutorial import PAGE, blocks
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_script_is_compared_and_its_weights_come_back(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)

@@ -39,6 +39,7 @@ def make_record(folder, cluster, times, **more):
     return Record(folder, {"workers": "8", "launcher.name": "sim", "cluster.name": cluster}, TIME, tuned, **more)
 
 
+@pytest.mark.slow
 def test_a_sweep_of_five_methods_on_two_workloads_fits_one_screen(tmp_path):
     for (i, name), workers, rate in product(enumerate(METHODS), (4, 8), (0.1, 0.2)):
         method = {"optimizer": {"name": name, "window": 2**i}, **DEFAULTS}
@@ -123,6 +124,7 @@ def test_a_setting_whose_runs_were_removed_is_no_command(tmp_path):
     assert "No command, since the runs were removed. AGN had seed=1\n" in show(TuningResult(tmp_path, [record]))
 
 
+@pytest.mark.slow
 def test_the_command_repeats_the_median_seed(tmp_path):
     for rate, seed in product((0.1, 0.2), range(3)):
         write_run(tmp_path, "agn", arrival_s=(8, 12, 4)[seed] / (5 * rate), rate=rate, seed=seed + 1)
@@ -156,6 +158,7 @@ def test_a_collapse_is_named(tmp_path):
     assert read_statements(tmp_path) == ["Krum leads. Mean diverges, ending at 0.1."]
 
 
+@pytest.mark.slow
 def test_a_collapse_with_one_seed_is_not_called_level(tmp_path):
     for seed, final in enumerate([0.1, *[0.9] * 23]):
         write_run(tmp_path, "agn", 0.9, seed=seed)
@@ -165,6 +168,7 @@ def test_a_collapse_with_one_seed_is_not_called_level(tmp_path):
     ]
 
 
+@pytest.mark.slow
 def test_the_full_tables_of_several_groups_offer_one_longer_budget(tmp_path, capsys):
     for name, batch_size in product(("adag", "agn"), (4, 64)):
         write_run(tmp_path, name, arrival_s=30, batch_size=batch_size)

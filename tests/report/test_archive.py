@@ -89,6 +89,7 @@ def repeat_elsewhere(archive, home, monkeypatch, capsys):
     return pd.read_csv(place / "tables/table.csv"), pd.read_csv(io.StringIO(capsys.readouterr().out))
 
 
+@pytest.mark.slow
 def test_the_archive_of_sweeps_gives_the_same_table_elsewhere(home, monkeypatch, capsys):
     shared = [*BOOTH.split(), "--config-dir", "../conf", "cluster=lab", f"output={home}/out", "optimizer.factor=0.5,1"]
     assert main(["run", "-m", *shared, f"optimizer={home}/methods/mine.py,averaging"]) == 0
@@ -110,6 +111,7 @@ def test_the_archive_of_sweeps_gives_the_same_table_elsewhere(home, monkeypatch,
     pd.testing.assert_frame_equal(repeated, table)
 
 
+@pytest.mark.slow
 def test_the_archive_of_a_tuning_gives_the_same_table_elsewhere(home, monkeypatch, capsys):
     search = f"optimizer=../methods/mine.py optimizer.window=10 seeds=1 final_seeds=2 trials=2 output={home}/tuned"
     assert main(["tune", *BOOTH.replace("workers=2", "workers=2,3").split(), *search.split()]) == 0
@@ -127,6 +129,7 @@ def write_recorded(folder, line, facts=None, **settings):
         commands.record(Path(folder))
 
 
+@pytest.mark.slow
 def test_machines_and_the_places_of_data_are_left_out(home):
     data = f"{home}/my data/rows.csv"
     facts = {
@@ -153,6 +156,7 @@ def test_machines_and_the_places_of_data_are_left_out(home):
     assert "Difference Engine" in files["report.html"]
 
 
+@pytest.mark.slow
 def test_what_an_archive_lacks_or_gives_away_is_said(home, capsys):
     Path("study.yaml").write_text(f"# by {USER.title()}\nsettings: dataset.root=/mnt/lab/data\n")
     with commands.recording(["tune", "study.yaml"]):
@@ -173,6 +177,7 @@ def test_what_an_archive_lacks_or_gives_away_is_said(home, capsys):
     assert main(["report", "old", "--archive", "--output", "page.html"]) == 1
 
 
+@pytest.mark.slow
 def test_a_run_that_was_trained_for_longer_is_repeated_too(home, monkeypatch, capsys):
     first = distopt.run(BOOTH, "optimizer=averaging optimizer.window=5 checkpoint.every=1")
     longer = distopt.run(resume=str(first.folder), steps=40)
@@ -184,6 +189,7 @@ def test_a_run_that_was_trained_for_longer_is_repeated_too(home, monkeypatch, ca
     pd.testing.assert_frame_equal(repeated, table)
 
 
+@pytest.mark.slow
 def test_the_script_keeps_working_folders_and_modules_but_not_the_authors_cluster(home, monkeypatch, capsys):
     line = "run -m optimizer=mine:mine hydra/launcher=submitit_slurm hydra.launcher.account=lab trackers=[wandb]"
     write_recorded("results/a", line, {"versions": {"jax": "1.0"}, "started": "1"}, optimizer="mine:mine")
@@ -209,6 +215,7 @@ def test_the_script_keeps_working_folders_and_modules_but_not_the_authors_cluste
     assert (ended.returncode, ended.stdout, ended.stderr) == (1, "1-a\n2-b\n", "failed steps: 1\n")
 
 
+@pytest.mark.slow
 def test_the_script_makes_the_runs_that_are_there_also_from_anothers_weights(home, monkeypatch, capsys):
     first, deleted, diverged = distopt.sweep(BOOTH, "local.learning_rate=0.01,0.02,1e9", progress=False)
     shutil.rmtree(deleted.folder)
@@ -222,6 +229,7 @@ def test_the_script_makes_the_runs_that_are_there_also_from_anothers_weights(hom
     pd.testing.assert_frame_equal(repeated, table)
 
 
+@pytest.mark.slow
 def test_text_from_the_environment_reaches_neither_archive_nor_report(home, monkeypatch, capsys):
     source = METHOD.replace("factor=1.0", "factor=1.0, token='', header=''").replace("SCALE *", "1 / len(token) *")
     (home / "methods/mine.py").write_text("import PIL\n" + source)
@@ -243,6 +251,7 @@ def test_text_from_the_environment_reaches_neither_archive_nor_report(home, monk
     pd.testing.assert_frame_equal(repeated, table)
 
 
+@pytest.mark.slow
 def test_a_number_or_a_choice_among_names_is_no_secret(monkeypatch):
     for variable, value in {"ROOT": "data", "PART": "test", "COUNT": "3"}.items():
         monkeypatch.setenv(variable, value)
@@ -251,6 +260,7 @@ def test_a_number_or_a_choice_among_names_is_no_secret(monkeypatch):
     assert environment.read_expressions(config) == {"dataset.root": "${oc.env:ROOT}"}
 
 
+@pytest.mark.slow
 def test_the_secret_of_an_earlier_release_is_known_by_its_command(home):
     settings = {"dataset": {"name": "object", "arguments": {"token": "zq7one"}}, "release": "0.5"}
     write_recorded("results/a", "run 'dataset.token=${oc.env:TOKEN}'", {"warnings": ["zq7one has expired"]}, **settings)
@@ -270,6 +280,7 @@ def test_yaml_files_that_nothing_names_are_not_recorded(tmp_path):
     assert sorted(Path(path).stem for path in command.files) == ["base", "lab", "primary"]
 
 
+@pytest.mark.slow
 def test_a_run_keeps_its_first_command_and_the_report_shows_it(home):
     write_recorded("results/a", "run 'name=<b>'")
     with commands.recording(["run", "-m", "seed=0,1"]):

@@ -48,6 +48,7 @@ def print_best(folder, capsys, *options):
     return capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_each_cell_is_the_best_setting_with_its_interval(sweep, capsys):
     table = pd.read_csv(io.StringIO(print_best(sweep, capsys, "--format", "csv")), index_col="contender")
     assert table.index.tolist() == ["adag", "agn"]
@@ -60,6 +61,7 @@ def test_each_cell_is_the_best_setting_with_its_interval(sweep, capsys):
     assert [row["workers=16"] for row in document["rows"]] == pytest.approx([0.7, 0.95])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("format", "bold"),
     [
@@ -74,21 +76,25 @@ def test_the_best_is_bold_and_the_caption_says_how_it_was_chosen(sweep, capsys, 
     assert "the best of 2 settings of inner learning rate, chosen by this value" in printed
 
 
+@pytest.mark.slow
 def test_the_report_has_the_same_table(sweep):
     html = page.render(compare_runs(gather([sweep])), [], sweep)
     assert re.findall(r"<b>(\S+) ± 0.025</b>", html) == ["0.900", "0.950"]
 
 
+@pytest.mark.slow
 def test_a_target_asks_for_times_and_chooses_the_settings_by_them(sweep, capsys):
     printed = read_table(sweep, capsys, "--table", "best", "--target", "0.8")
     assert "ADAG 2.00 * ∞ AGN 5.50 3.50 *" in printed
     assert printed.startswith("Simulated seconds to reach and hold validation accuracy ≥ 0.8; median of 3 seeds")
 
 
+@pytest.mark.slow
 def test_a_lower_loss_is_better(sweep, capsys):
     assert "ADAG 0.100 ± 0.025 * 0.300" in read_table(sweep, capsys, "--table", "best", "--metric", "loss")
 
 
+@pytest.mark.slow
 def test_data_sets_are_columns_and_a_name_means_one_method_in_all(tmp_path, capsys):
     write_run(tmp_path, "agn", 0.9, compression={"name": "none"})
     write_run(tmp_path, "adag", 0.8, compression={"name": "none"})
@@ -101,6 +107,7 @@ def test_data_sets_are_columns_and_a_name_means_one_method_in_all(tmp_path, caps
     ]
 
 
+@pytest.mark.slow
 def test_a_diverged_run_is_neither_chosen_nor_bold(tmp_path, capsys):
     diverged = folders.info("diverged")
     write_run(tmp_path, "adag", 0.99, facts=diverged)
@@ -110,6 +117,7 @@ def test_a_diverged_run_is_neither_chosen_nor_bold(tmp_path, capsys):
     assert "ADAG † 0.9900 AGN 0.8000 * " in read_table(tmp_path, capsys, "--table", "best")
 
 
+@pytest.mark.slow
 def test_the_variants_of_one_optimizer_are_rows_at_their_best_rates(tmp_path, capsys):
     for window, rate, final in ((1, 0.1, 0.7), (1, 0.2, 0.8), (8, 0.1, 0.9), (8, 0.2, 0.6)):
         write_run(tmp_path, "agn", final, rate=rate, optimizer={"name": "agn", "window": window})
@@ -117,6 +125,7 @@ def test_the_variants_of_one_optimizer_are_rows_at_their_best_rates(tmp_path, ca
     assert re.search(r"AGN validation accuracy ─+ H=1 0.8000 H=8 0.9000 \* .* H=1: learning_rate=0.2", printed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", ["--all", "--reference agn", "--columns te_area", "--target 1 --columns final"])
 def test_an_option_that_would_be_ignored_is_refused(sweep, capsys, options):
     assert main(["compare", str(sweep), "--table", "best", *options.split()]) == 1

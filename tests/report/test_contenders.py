@@ -35,6 +35,7 @@ def ablation(tmp_path):
     return tmp_path
 
 
+@pytest.mark.slow
 def test_a_sweep_and_a_tuning_have_the_same_contenders(tmp_path):
     for name, compression, rate in product(("adag", "agn"), ("none", "int8"), (0.1, 0.2)):
         write_run(tmp_path, name, rate=rate, compression={"name": compression}, schedule={"name": "cosine"})
@@ -49,6 +50,7 @@ def test_a_federated_method_is_ranked_against_one_with_another_default_weighting
     assert sorted(place.name for place in standings.ranked) == ["averaging", "fedavg"]
 
 
+@pytest.mark.slow
 def test_rows_name_their_inner_optimizer_where_they_differ_in_it(tmp_path):
     write_run(tmp_path, "fedavg", local={"name": "sgd", "learning_rate": 0.1})
     write_run(tmp_path, "fedprox", local={"name": "sgd", "learning_rate": 0.1})
@@ -75,11 +77,13 @@ def test_an_attack_is_a_workload(tmp_path):
     assert read_group(tmp_path).rivals == ["agn"]
 
 
+@pytest.mark.slow
 def test_all_variants_of_one_optimizer_race(ablation):
     (statement,) = read_statements(ablation)
     assert statement.startswith("Top-k 1 % leads. Too few seeds for a verdict: uncompressed takes 2.0 times as long,")
 
 
+@pytest.mark.slow
 def test_variants_have_hues_and_labels_without_their_optimizer(ablation):
     labels = {"synchronous compression=int8": "synchronous, 8 bits", "share": "k/d"}
     figure = distopt.plot(ablation, names="overview", labels=labels)["overview"]
@@ -110,6 +114,7 @@ def test_variants_that_never_meet_are_one_rival(tmp_path):
     assert read_group(tmp_path).rivals == ["agn"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reference", [None, "adag"])
 def test_an_optimizer_as_reference_is_its_fastest_on_each_workload(tmp_path, reference):
     for name, workers, rate in product(("adag", "agn"), (2, 3), (1, 2, 3)):
@@ -118,12 +123,14 @@ def test_an_optimizer_as_reference_is_its_fastest_on_each_workload(tmp_path, ref
     assert table["reference"].tolist() == [f"adag learning_rate={n} workers={n}" for n in table["workers"]]
 
 
+@pytest.mark.slow
 def test_windows_that_all_ran_are_compared_with_each_other(tmp_path):
     for name, window in product(("adag", "agn"), (5, 10)):
         write_run(tmp_path, name, arrival_s=window, **with_window(name, window))
     assert distopt.compare(tmp_path)["reference"].tolist() == ["adag window=5", "adag window=10"] * 2
 
 
+@pytest.mark.slow
 def test_the_reference_of_one_optimizer_without_a_plain_variant_is_its_best(tmp_path):
     for rate, arrival_s in ((0.1, 10), (0.2, 8)):
         write_run(tmp_path, "agn", arrival_s=arrival_s, rate=rate, **with_window("agn", 1))
@@ -133,6 +140,7 @@ def test_the_reference_of_one_optimizer_without_a_plain_variant_is_its_best(tmp_
         assert set(distopt.compare(tmp_path, reference=reference)["reference"]) == {"agn learning_rate=0.1 window=8"}
 
 
+@pytest.mark.slow
 def test_the_plain_variant_is_the_reference_at_its_best_setting(tmp_path):
     for clip, momentum, arrival_s in ((None, 0, 12), (None, 0.8, 8), (0.3, 0, 4), (0.3, 0.8, 2)):
         write_run(tmp_path, "agn", arrival_s=arrival_s, optimizer={"name": "agn", "clip": clip, "momentum": momentum})
@@ -140,11 +148,13 @@ def test_the_plain_variant_is_the_reference_at_its_best_setting(tmp_path):
     assert set(reference.split()) == {"agn", "clip=null", "momentum=0.8"}
 
 
+@pytest.mark.slow
 def test_a_contender_as_reference_is_its_best_variant(ablation):
     table = distopt.compare(ablation, reference="synchronous compression=topk")
     assert set(table["reference"]) == {"synchronous compression=topk share=0.01"}
 
 
+@pytest.mark.slow
 def test_a_run_that_explodes_after_the_target_is_neither_winner_nor_reference(tmp_path):
     write_run(tmp_path, "adag", arrival_s=2, rate=0.5, spike=1e6)
     write_run(tmp_path, "adag", arrival_s=2, rate=0.5, spike=1e5, seed=1)
@@ -170,6 +180,7 @@ def test_a_tie_names_who_is_slower(tmp_path):
     ]
 
 
+@pytest.mark.slow
 def test_final_values_are_compared_on_each_workload(tmp_path):
     for seed in range(6):
         for workers, name, final in ((4, "adag", 0.95), (4, "agn", 0.95), (8, "adag", 0.8), (8, "agn", 0.89)):
@@ -180,6 +191,7 @@ def test_final_values_are_compared_on_each_workload(tmp_path):
     ]
 
 
+@pytest.mark.slow
 def test_only_the_rivals_that_cannot_be_ranked_are_said_to_be(tmp_path, capsys):
     for name, rate, arrival_s in (("adag", 1, 8), ("adag", 2, 8), ("agn", 1, 16)):
         write_run(tmp_path, name, arrival_s=arrival_s, rate=rate)
@@ -189,6 +201,7 @@ def test_only_the_rivals_that_cannot_be_ranked_are_said_to_be(tmp_path, capsys):
     assert "On 8 workers and 16 workers: evaluations are too far apart" in read_table(tmp_path, capsys)
 
 
+@pytest.mark.slow
 def test_a_panel_takes_a_name_with_spaces_out_of_the_labels(tmp_path):
     for name, cluster in product(("adag", "agn"), ("my slow one", "my fast one")):
         write_run(tmp_path, name, cluster={"name": cluster})
@@ -196,6 +209,7 @@ def test_a_panel_takes_a_name_with_spaces_out_of_the_labels(tmp_path):
     assert [[each.label for each in members] for members in panels.values()] == [["adag", "agn"]] * 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [{"names": "scaling"}, {"x": "workers", "metric": "time_to_hold_s"}])
 def test_crosses_lie_beyond_all_times(tmp_path, options):
     for name in ("adag", "agn", "downpour", "dynsgd", "aeasgd"):
@@ -209,6 +223,7 @@ def test_crosses_lie_beyond_all_times(tmp_path, options):
     assert min(heights) > (np.log(19) - low) / (high - low) + 0.05
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("weighting", "is_named"), [("auto", False), ("equal", True)])
 def test_rows_name_their_weighting_only_if_they_differ_in_more_than_its_spelling(tmp_path, weighting, is_named):
     write_run(tmp_path, "fedavg", clients={"weighting": "samples"})

@@ -40,6 +40,7 @@ def raced(tmp_path):
     return tmp_path
 
 
+@pytest.mark.slow
 def test_the_default_target_is_held_by_all_healthy_runs_and_a_spike_is_marked(raced):
     assert distopt.compare(raced)[
         ["optimizer", "health", "target", "time_to_target_s", "time_to_hold_s", "lost_target", "optimizer.window"]
@@ -71,6 +72,7 @@ def test_a_printed_target_is_the_one_that_gave_the_times(tmp_path, capsys, metri
     assert rows[["target", "time_to_hold_s"]].to_numpy().tolist() == [[float(printed), 4]] * 2
 
 
+@pytest.mark.slow
 def test_the_table_explains_what_it_shows_and_nothing_else(raced, capsys):
     assert main(["compare", str(raced)]) == 0
     printed = " ".join(capsys.readouterr().out.split())
@@ -81,6 +83,7 @@ def test_the_table_explains_what_it_shows_and_nothing_else(raced, capsys):
     assert not re.search(r"±|\[|SE|still improving| p ", printed)
 
 
+@pytest.mark.slow
 def test_the_report_and_the_profile_crown_no_spike(raced):
     comparison = compare_runs(gather([raced]))
     assert content(comparison, [], raced)["answers"][0]["statements"] == [
@@ -90,6 +93,7 @@ def test_the_report_and_the_profile_crown_no_spike(raced):
     assert comparison.profile["fastest_share"].tolist() == [0, 1, 0]
 
 
+@pytest.mark.slow
 def test_each_worker_count_has_a_panel_with_all_methods_in_their_colours(tmp_path):
     folders.sweep(tmp_path, workers=(16, 4, 8))
     names, labels = ["convergence_time", "temporal_efficiency"], {"time": "Seconds", "accuracy": "Top-1"}
@@ -103,11 +107,13 @@ def test_each_worker_count_has_a_panel_with_all_methods_in_their_colours(tmp_pat
         assert (axes.get_xlabel(), axes.get_ylabel()) == ("Seconds", "Top-1")
 
 
+@pytest.mark.slow
 def test_default_windows_are_an_axis_that_can_be_named(raced):
     (figure,) = distopt.plot(raced, x="window", labels={"window": "Local steps"}).values()
     assert figure.axes[0].get_xlabel() == "Local steps"
 
 
+@pytest.mark.slow
 def test_a_sweep_saves_its_table_and_its_suggestion_trains_on(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     problem = "model=booth dataset=none workers=2 local=sgd local.learning_rate=0.003 optimizer.window=1 steps=6"
@@ -127,6 +133,7 @@ def test_a_sweep_saves_its_table_and_its_suggestion_trains_on(tmp_path, monkeypa
     assert tables[0] == tables[1]
 
 
+@pytest.mark.slow
 def test_many_methods_are_reduced_to_the_leaders_of_each_worker_count(tmp_path):
     for name, workers, rate in product(("adag", "agn"), (4, 8), range(1, 8)):
         settings = folders.config(name, workers=workers, local={"name": "sgd", "learning_rate": rate})
@@ -147,6 +154,7 @@ def test_a_target_is_lost_if_it_is_reached_and_never_held(tmp_path, accuracy, is
     assert distopt.compare(tmp_path, target=0.8)["lost_target"].tolist() == [is_lost]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("step_s", "warns"), [(0.102, True), (0.12, False)])
 def test_a_lead_within_one_evaluation_is_no_ranking(tmp_path, capsys, step_s, warns):
     for name, seconds in (("adag", 0.1), ("agn", step_s)):

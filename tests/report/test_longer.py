@@ -10,6 +10,8 @@ import distopt
 from distopt.cli import main
 from distopt.report.longer import longer_command
 
+pytestmark = pytest.mark.slow
+
 BOOTH = "launcher=sim model=booth dataset=none workers=2 local=sgd local.learning_rate=0.01 optimizer.window=1"
 
 

@@ -40,6 +40,7 @@ def test_labels_replace_whole_words_once():
     assert [relabel(text, Names(labels)) for text in texts] == wanted
 
 
+@pytest.mark.slow
 def test_the_error_axis_is_logarithmic_in_one_minus_accuracy(configurations):
     accuracy = convergence_figure(configurations).axes[0].lines[0].get_ydata()
     with using(Options(error=True, split="validation", ylim=(0.01, 0.2))):
@@ -49,6 +50,7 @@ def test_the_error_axis_is_logarithmic_in_one_minus_accuracy(configurations):
     assert (axes.get_ylabel(), axes.get_yscale(), axes.get_ylim()) == ("1 − validation accuracy", "log", (0.01, 0.2))
 
 
+@pytest.mark.slow
 def test_a_narrow_figure_stacks_its_panels_below_the_legend(configurations):
     with using(Options(width=3.4, caption=False, names=Names({"agn": ODD}))):
         figure = convergence_figure(configurations)
@@ -58,6 +60,7 @@ def test_a_narrow_figure_stacks_its_panels_below_the_legend(configurations):
     assert figure.get_supxlabel() == ""
 
 
+@pytest.mark.slow
 def test_every_figure_is_a_pdf_of_column_width_with_own_labels(runs, tmp_path):
     options = ["--format", "pdf", "--format", "svg", "--width", "column", "--no-caption", "--label", "ASGD", "Mine"]
     assert main(["plot", runs, "--output", str(tmp_path), *options]) == 0
@@ -69,6 +72,7 @@ def test_every_figure_is_a_pdf_of_column_width_with_own_labels(runs, tmp_path):
         assert ("Mine" in svg, "downpour" in svg, "digits" in svg) == (True, False, False), path.name
 
 
+@pytest.mark.slow
 def test_latex_headers_name_metric_target_and_reference(runs, capsys):
     chosen = ["--columns", "final,time_to_target_s,te_area", "--target", "0.5", "--reference", "asgd"]
     assert main(["compare", runs, "--format", "latex", *chosen, "--label", "downpour", "Mine"]) == 0
@@ -78,6 +82,7 @@ def test_latex_headers_name_metric_target_and_reference(runs, capsys):
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("pdflatex"), reason="needs pdflatex")
 def test_latex_tables_compile(runs, tmp_path, capsys):
     for table in ("configurations", "profile", "sensitivity"):
@@ -91,6 +96,7 @@ def test_latex_tables_compile(runs, tmp_path, capsys):
     assert ended.returncode == 0, ended.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "said"),
     [

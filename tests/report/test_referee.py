@@ -11,6 +11,7 @@ from tests.report.comparison.curves import TIMES, read_caveats, read_statements,
 from tests.search.tuning.made_up import TIME, search
 
 
+@pytest.mark.slow
 def test_a_weak_rival_that_lowers_the_target_is_noticed(tmp_path):
     write_run(tmp_path, "adag", 0.85, 4)
     write_run(tmp_path, "agn", 0.95, 6)
@@ -52,6 +53,7 @@ def question(folder, curves):
     return [finding.words for finding in question_tuning(record, runs, hides_center=False)]
 
 
+@pytest.mark.slow
 def test_a_tuning_names_who_leads_at_an_easier_target(tmp_path):
     steady, early = draw_curve([0, 8, 20], [0.1, 0.9, 0.9]), draw_curve([0, 1, 14], [0.1, 0.7, 0.81])
     assert question(tmp_path, {"a": steady, "b": early}) == [
@@ -59,6 +61,7 @@ def test_a_tuning_names_who_leads_at_an_easier_target(tmp_path):
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("averaged_s", "fact"), [(2, "b leads"), (6, "b closes most of its gap"), (12, None)])
 def test_a_tuning_names_who_gains_from_averaged_weights(tmp_path, averaged_s, fact):
     def reach(raw_s, average_s):
@@ -70,6 +73,7 @@ def test_a_tuning_names_who_gains_from_averaged_weights(tmp_path, averaged_s, fa
     assert question(tmp_path, {"a": reach(4, 4), "b": reach(12, averaged_s)}) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("key", "values", "best", "is_edge"),
     [
@@ -90,6 +94,7 @@ def test_a_sweep_names_a_best_value_on_an_edge(tmp_path, optimizers, key, values
     assert caveat.endswith(f"an edge of what was tried (local.{key}={best}).") == is_edge == bool(caveat)
 
 
+@pytest.mark.slow
 def test_merged_edges_still_name_their_settings(tmp_path):
     for name, rates in (("agn", (0.1, 0.2)), ("adag", (0.3, 0.4))):
         for rate in rates:

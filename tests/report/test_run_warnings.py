@@ -25,6 +25,7 @@ def write_race(folder):
         write_run(folder, "adag", arrival_s=12, seed=seed)  # so far behind that other findings on it do not object
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("label", CHECKS)
 def test_every_check_of_a_run_becomes_a_caveat(tmp_path, monkeypatch, label):
     def describe(run):
@@ -52,6 +53,7 @@ def test_any_recorded_warning_is_a_caveat_unless_its_setting_lost(tmp_path):
     assert findings == ["agn: a column leaks the label"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     [f"run -m launcher=sim {BOWL}", f"tune launcher=sim {BOWL} {SEARCH}", f"advise {BOWL} {SEARCH} target=0.5"],
@@ -67,6 +69,7 @@ def test_every_command_has_the_warnings_of_its_runs(command, tmp_path, monkeypat
     assert command.startswith("advise") or f"Caveat: {caveat}" in Path("out/answer.tex").read_text()
 
 
+@pytest.mark.slow
 def test_a_sweep_whose_workers_finish_early_says_so_to_the_reader_of_a_paper(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     shards = "model=logistic workers=6 dataset.partition=dirichlet dataset.alpha=0.05 epochs=3 evaluate.points=2"
@@ -75,6 +78,7 @@ def test_a_sweep_whose_workers_finish_early_says_so_to_the_reader_of_a_paper(tmp
     assert "finished early" in Path("results/answer.tex").read_text()
 
 
+@pytest.mark.slow
 def test_a_sweep_whose_runs_trained_unequal_samples_says_so(tmp_path):
     for name, budget in (("agn", 1), ("adag", 10**6)):
         write_run(tmp_path, name, facts=folders.info(worker_steps=[budget] * 4))

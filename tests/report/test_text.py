@@ -41,6 +41,7 @@ def shown(tag: str, text: str) -> list[str]:
     return [*map(html.unescape, re.findall(rf"<{tag}\b[^>]*>([^<]*)</{tag}>", MARKDOWN.render(text)))]
 
 
+@pytest.mark.slow
 @example(name="<b>x</b> *y* [a](b) a\\|b __c__")
 @settings(derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(name=NAMES)
@@ -57,6 +58,7 @@ def test_markdown_that_needs_no_escapes_has_none() -> None:
     assert markdown.escaped(line) == line
 
 
+@pytest.mark.slow
 def test_latex_has_no_ligatures_or_typographic_quotes(tmp_path: Path) -> None:
     table = render(pd.DataFrame({"name": ["a--b|c", " [\"x\" !`'']", "\x7f\x00"]}), "latex")
     assert table.splitlines()[4:6] == [
@@ -102,6 +104,7 @@ def test_output_has_escapes_for_what_its_encoding_lacks() -> None:
     assert file.buffer.getvalue().decode("latin-1") == "é\xa0\\u03bb\\x07\\udcff\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("format", ["table", "markdown", "latex", "csv"])
 def test_commands_print_no_control_characters(tmp_path: Path, capsys: pytest.CaptureFixture[str], format: str) -> None:
     for i, name in enumerate(["<i>a</i>\x1b[2J", "b"]):
@@ -112,6 +115,7 @@ def test_commands_print_no_control_characters(tmp_path: Path, capsys: pytest.Cap
     assert format != "markdown" or "<i>" not in MARKDOWN.render(out)
 
 
+@pytest.mark.slow
 def test_figures_draw_names_as_text_and_powers_as_formulas() -> None:
     name, figure, file = r"$x_$ \$", Figure(layout="constrained"), io.StringIO()
     axes = figure.subplots()
@@ -140,6 +144,7 @@ def test_no_figure_is_matplotlibs_own() -> None:
     assert [name for name in making if "figures.literal import Figure" not in sources[name]] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("module", ["report.figures.plots", "report.page", "report.study"])
 def test_figures_need_no_backend_of_a_notebook(tmp_path: Path, module: str) -> None:
     program = f"import distopt.{module}, distopt.report.figures.literal as f; f.Figure().savefig('a.png')"
@@ -148,6 +153,7 @@ def test_figures_need_no_backend_of_a_notebook(tmp_path: Path, module: str) -> N
     assert (tmp_path / "a.png").stat().st_size
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("pdflatex"), reason="needs LaTeX")
 def test_pdflatex_sets_any_caption(tmp_path: Path) -> None:
     codes = [*range(0xA0, 0x250), *range(0x370, 0x460), *range(0x2010, 0x2030), 0x20AC, 0x1F600]

@@ -44,6 +44,7 @@ def describe(folder, *runs):
     return describe_experiment([results.load(write_composed(folder, overrides)) for overrides in runs])
 
 
+@pytest.mark.slow
 @pytest.mark.figures
 @pytest.mark.parametrize("key", TITLED)
 def test_no_first_figure_or_best_table_has_a_packaged_choice_as_key_and_value(tmp_path, capsys, key):
@@ -66,6 +67,7 @@ def read_group(group, choice):
     return OmegaConf.to_container(compose([f"{group}={choice}"])[group], resolve=True)
 
 
+@pytest.mark.slow
 def test_a_row_drops_what_all_rows_share_and_gives_the_share_of_top_k(tmp_path, capsys):
     for i, variant in enumerate(["local=muon", "local=adamw"]):
         write_composed(tmp_path, f"optimizer=diloco {variant}", arrival_s=2 + i)
@@ -79,6 +81,7 @@ def test_a_row_drops_what_all_rows_share_and_gives_the_share_of_top_k(tmp_path, 
     assert read_statements(tmp_path)[0].startswith("Muon (uncompressed) leads.")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "phrases"),
     [
@@ -102,6 +105,7 @@ def test_a_caption_adds_just_the_settings_that_differ_from_their_defaults(tmp_pa
     assert sorted(set(describe(tmp_path, overrides)) - set(plain)) == sorted(phrases)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("group", ["cluster", "compression", "local", "schedule", "model", "optimizer"])
 def test_no_default_of_a_packaged_choice_is_named_as_a_change(tmp_path, group):
     for choice in descriptions(group):
@@ -111,12 +115,14 @@ def test_no_default_of_a_packaged_choice_is_named_as_a_change(tmp_path, group):
         ], choice
 
 
+@pytest.mark.slow
 def test_a_caption_leaves_a_setting_to_the_rows_if_only_some_have_it(tmp_path):
     streaming = "optimizer=diloco fragments.count=2 fragments.pattern=strided"
     assert "strided pattern" in describe(tmp_path, streaming)
     assert "strided pattern" not in describe(tmp_path, streaming, "optimizer=diloco")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("runs", "phrase"),
     [
@@ -134,6 +140,7 @@ def test_a_caption_titles_the_settings_in_which_the_rows_differ(tmp_path, runs, 
     assert phrase in caption([results.load(write_composed(tmp_path, overrides)) for overrides in runs])
 
 
+@pytest.mark.slow
 def test_a_caption_names_nothing_that_had_no_effect(tmp_path):
     shared = "workers=8 dataset.partition=label steps=5"
     alone = describe(tmp_path, f"optimizer=sequential {shared}")
@@ -148,6 +155,7 @@ def test_a_caption_names_nothing_that_had_no_effect(tmp_path):
     assert {"8 workers", "non-IID (sorted by label)", "window 1"} <= set(beside)
 
 
+@pytest.mark.slow
 def test_a_caption_says_who_steps_with_which_inner_optimizer(tmp_path):
     assert "inner optimizer Adam (synchronous) or SGD (averaging)" in describe(
         tmp_path, "", "optimizer=averaging local=sgd"
@@ -155,6 +163,7 @@ def test_a_caption_says_who_steps_with_which_inner_optimizer(tmp_path):
     assert not [phrase for phrase in describe(tmp_path, "", "local=sgd") if "inner" in phrase]
 
 
+@pytest.mark.slow
 @pytest.mark.figures
 def test_an_unrelated_run_stays_out_of_the_first_figure(tmp_path):
     for name in ("agn", "adag"):
@@ -165,6 +174,7 @@ def test_an_unrelated_run_stays_out_of_the_first_figure(tmp_path):
     assert {axes.get_title("left") or axes.get_title() for axes in figure.axes} - {""} == {"2 workers", "4 workers"}
 
 
+@pytest.mark.slow
 def test_the_table_of_the_screen_is_saved_with_its_caption_and_compiles(tmp_path):
     runs = tmp_path / "runs"
     runs.mkdir()
@@ -187,6 +197,7 @@ def test_the_table_of_the_screen_is_saved_with_its_caption_and_compiles(tmp_path
     subprocess.run(["pdflatex", "-halt-on-error", "paper.tex"], cwd=tmp_path, check=True, capture_output=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("held_out", ["test", "null"])
 def test_a_caption_has_the_request_and_not_what_a_search_has_set_for_its_runs(tmp_path, held_out):
     of_search = f"held_out={held_out} evaluate.average=polynomial stop.metric=accuracy stop.target=0.9 stop.hold=1.5"
@@ -223,6 +234,7 @@ def test_a_row_of_a_study_omits_a_setting_that_all_share(tmp_path, workload, tit
     assert names.name_contender(searches[1].label) == f"Local SGD{title}"
 
 
+@pytest.mark.slow
 def test_a_title_gives_no_share_that_is_chosen_among_several(tmp_path):
     write_run(tmp_path, "agn", arrival_s=18, compression={"name": "none"})
     write_run(tmp_path, "adag", arrival_s=18, compression={"name": "none"})
@@ -259,6 +271,7 @@ def test_a_caption_names_files_and_functions_without_hashes(tmp_path, dataset, k
     assert not re.search("@|0123|/home|object|auto|source_code|factory", " ".join(phrases))
 
 
+@pytest.mark.slow
 def test_a_caption_without_runs_drops_folders_and_hashes_but_no_part_of_a_name():
     conditions = {
         "dataset.name": "object",

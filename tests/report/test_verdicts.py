@@ -20,6 +20,7 @@ def race(tmp_path):
     return tmp_path
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("metric", "target"), [("accuracy", 0.9), ("loss", 0.1)])
 @pytest.mark.parametrize(
     "change",
@@ -40,6 +41,7 @@ def test_a_much_worse_configuration_changes_neither_target_nor_winner(race, chan
     assert [standings.leaders[0].name.split()[0] for standings in workloads if standings.is_contested] == ["agn"]
 
 
+@pytest.mark.slow
 def test_an_unrelated_sweep_changes_no_verdict_and_gets_no_joint_profile(race):
     (before,) = read_statements(race)
     for name in ("downpour", "dynsgd"):
@@ -48,6 +50,7 @@ def test_an_unrelated_sweep_changes_no_verdict_and_gets_no_joint_profile(race):
     assert compare_runs(gather([race])).profile.empty
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("workload", "target"), [({"workers": 16}, 0.7), ({"epochs": 1}, 0.9)])
 def test_every_worker_count_holds_the_target_but_not_every_budget(race, workload, target):
     write_run(race, "agn", 0.8, **workload)
@@ -73,6 +76,7 @@ def test_the_runner_up_of_a_single_optimizer_holds_the_target_unless_it_is_much_
     assert set(distopt.compare(tmp_path)["target"]) == {target}
 
 
+@pytest.mark.slow
 def test_configurations_near_the_best_set_the_target_only_without_a_rival(tmp_path):
     for rate, final in enumerate([0.3, 0.9, 0.94, 0.95]):
         write_run(tmp_path, "adag", final, rate=rate)
@@ -98,6 +102,7 @@ def test_the_winner_is_named_with_its_setting(race):
     assert "Best setting\n  distopt run optimizer=agn local.learning_rate=0.1 " in screen
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arrivals", "statement"),
     [
@@ -131,6 +136,7 @@ def test_who_shares_processors(tmp_path, hosted, resources, expected):
     assert describe_sharing([distopt.load(write_run(tmp_path, "agn", facts=facts))]) == expected
 
 
+@pytest.mark.slow
 def test_table_figure_and_report_say_that_cores_were_shared(tmp_path, capsys):
     write_run(tmp_path, "agn", facts=folders.info(clock="wall", actors=[{"workers": [0, 1, 2, 3]}]))
     assert "4 workers shared 1 core" in read_table(tmp_path, capsys)
@@ -138,6 +144,7 @@ def test_table_figure_and_report_say_that_cores_were_shared(tmp_path, capsys):
     assert "4 workers shared 1 core" in write_caption(compare_runs(gather([tmp_path])).rank(), Names())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("outer_rate", [0.7, 0.01])
 def test_the_table_tells_the_outer_learning_rate_from_the_inner(race, capsys, outer_rate):
     write_run(race, "diloco", rate=0.1, optimizer={"name": "diloco", "window": 10, "learning_rate": outer_rate})
@@ -156,6 +163,7 @@ def test_the_untrained_value_of_a_diverged_run_is_not_its_final_one(tmp_path):
     assert distopt.compare(tmp_path)["final"].isna().all()
 
 
+@pytest.mark.slow
 def test_the_overview_has_validation_curves_around_the_target(race):
     write_run(race, "agn", 0.95, arrival_s=1, rate=0.1)
     write_run(race, "adag", 0.92, arrival_s=2, rate=0.1)
@@ -168,6 +176,7 @@ def test_the_overview_has_validation_curves_around_the_target(race):
     assert 0.5 < accuracy.get_ylim()[0] < 0.9
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["overview", "convergence_time", "sensitivity"])
 def test_an_unstable_run_does_not_set_the_axis(race, name):
     write_run(race, "adag", rate=1, spike=1e6)
@@ -175,11 +184,13 @@ def test_an_unstable_run_does_not_set_the_axis(race, name):
     assert distopt.plot(race, names=name, metric="loss")[name].axes[0].get_ylim()[1] < 1.5
 
 
+@pytest.mark.slow
 def test_an_unstable_run_alone_is_drawn_whole(tmp_path):
     write_run(tmp_path, "adag", spike=1e6)
     assert distopt.plot(tmp_path, names="overview", metric="loss")["overview"].axes[0].get_ylim()[1] > 1e6
 
 
+@pytest.mark.slow
 def test_staleness_has_a_row_per_method_and_a_column_per_workload(tmp_path):
     folders.sweep(tmp_path, ["adag", "agn"], workers=(16, 4))
     figure = distopt.plot(tmp_path, names="staleness")["staleness"]

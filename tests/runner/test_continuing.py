@@ -95,6 +95,7 @@ def read_results(folder):
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_after_a_stop_signal_the_same_command_repeats_nothing(name, tmp_path, monkeypatch):
     number = [signal.SIGTERM, signal.SIGINT, signal.SIGUSR1][list(COMMANDS).index(name) % 3]
@@ -113,6 +114,7 @@ def test_after_a_stop_signal_the_same_command_repeats_nothing(name, tmp_path, mo
     assert read_results(tmp_path / "stopped") == read_results(tmp_path / "whole")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_after_a_kill_the_same_command_goes_on_from_the_last_checkpoints(name, tmp_path, monkeypatch):
     def be_due(due, update, stopping=False):
@@ -141,6 +143,7 @@ def test_after_a_kill_the_same_command_goes_on_from_the_last_checkpoints(name, t
     assert read_results(tmp_path / "killed") == read_results(tmp_path / "whole")
 
 
+@pytest.mark.slow
 def test_a_tuning_stops_for_a_signal_that_comes_when_its_runs_have_just_finished(tmp_path, monkeypatch):
     finish, finished = recorder.Recorder.finish, []
 
@@ -155,6 +158,7 @@ def test_a_tuning_stops_for_a_signal_that_comes_when_its_runs_have_just_finished
     assert [run.status for run in finished] == ["done", "done"]
 
 
+@pytest.mark.slow
 def test_a_run_of_a_group_is_complete_before_the_next_one_ends(tmp_path, monkeypatch):
     disturb(monkeypatch, kill, 3)
     with pytest.raises(Killed):
@@ -164,6 +168,7 @@ def test_a_run_of_a_group_is_complete_before_the_next_one_ends(tmp_path, monkeyp
     assert sorted(run.info["seed"] for run in runs if not recorder.unfinished(run.folder)) == [0, 1]
 
 
+@pytest.mark.slow
 def test_a_named_run_that_was_killed_before_any_checkpoint_starts_again(tmp_path, monkeypatch):
     disturb(monkeypatch, kill)
     with pytest.raises(Killed):
@@ -181,6 +186,7 @@ def test_the_default_takes_a_checkpoint_every_tenth_minute(monkeypatch):
     assert due(1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("first", "second"), [("checkpoint.seconds=600", ""), ("", "checkpoint.seconds=600")])
 def test_checkpoints_that_either_command_asks_for_are_kept(first, second, tmp_path, monkeypatch):
     disturb(monkeypatch, lambda: signal.raise_signal(signal.SIGTERM))
@@ -192,12 +198,14 @@ def test_checkpoints_that_either_command_asks_for_are_kept(first, second, tmp_pa
     assert checkpoints.exists(run.folder)
 
 
+@pytest.mark.slow
 def test_null_switches_checkpoints_off(tmp_path, monkeypatch):
     disturb(monkeypatch, lambda: signal.raise_signal(signal.SIGTERM))
     assert run_here(f"run {SIM} checkpoint.seconds=null".split(), tmp_path).returncode == 130
     assert not checkpoints.exists(load_runs(tmp_path)[0].folder)
 
 
+@pytest.mark.slow
 def test_a_checkpoint_that_would_take_the_room_of_the_results_is_skipped(tmp_path, monkeypatch):
     monkeypatch.setattr(checkpoint_plan, "AUTO_SECONDS", 1e-9)
     monkeypatch.setattr(recorder, "count_free_bytes", lambda folder: recorder.RESERVED)
@@ -207,6 +215,7 @@ def test_a_checkpoint_that_would_take_the_room_of_the_results_is_skipped(tmp_pat
     assert sum("checkpoint is skipped" in warning for warning in run.info["warnings"]) == 1
 
 
+@pytest.mark.slow
 def test_the_seconds_of_runs_that_trained_together_add_up_to_those_of_the_command(tmp_path):
     watch = Watch()
     configs = [

@@ -42,6 +42,7 @@ def plan(words, runs, tasks=None, burst=1, asked=None):
     return plan_cores(Resources(asked), [SimilarRuns(compose(words.split()), runs)], tasks or runs, burst)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("machine")
 @pytest.mark.parametrize(
     ("words", "runs", "tasks", "burst", "processes", "is_single_threaded"),
@@ -69,6 +70,7 @@ def test_the_default_and_that_a_given_number_changes_no_thread(
         assert (found.processes, found.is_single_threaded) == (asked or processes, is_single_threaded)
 
 
+@pytest.mark.slow
 def test_processes_fit_in_memory(machine):
     each = estimate_demand(compose(LONG.split())).memory_bytes
     machine.setattr(core_plan.psutil.Process, "children", lambda self: [])
@@ -86,6 +88,7 @@ def test_the_threads_do_not_follow_the_free_memory_while_a_process_fits(machine)
         assert plan(LONG, 8).is_single_threaded
 
 
+@pytest.mark.slow
 def test_the_memory_of_a_process_includes_the_activations():
     narrow, wide = (estimate_demand(compose([*LARGE.split(), f"batch_size={size}"])) for size in (32, 512))
     assert wide.memory_bytes - narrow.memory_bytes > 480 * 1024 * 4
@@ -101,6 +104,7 @@ def test_the_users_number_of_threads_stands(machine):
     assert plan(LONG, 8).variables == {}
 
 
+@pytest.mark.slow
 def test_gpus_clusters_and_real_runs_are_not_planned(machine):
     assert plan("launcher=ray", 8) is None
     assert plan_cores(Resources(address="auto"), [SimilarRuns(compose(LONG.split()), 8)], 8) is None
@@ -117,6 +121,7 @@ def test_which_runs_of_a_single_search_leave_the_driver(found, fewest):
         assert [executor.accepts(runs) for runs in range(1, 20)] == [runs >= fewest for runs in range(1, 20)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("engine", "beside"), [("width=4", [8]), ("share_programs=true", [1] * 8)])
 def test_runs_that_share_batches_stay_together_in_any_number_of_processes(tmp_path, monkeypatch, engine, beside):
     sizes = []
@@ -147,6 +152,7 @@ def read_models(folder, threads=None):
     return {run.info["fingerprint"]: (run.folder / "model.npz").read_bytes() for run in runs}
 
 
+@pytest.mark.slow
 def test_a_sweep_has_the_same_bits_in_the_driver_and_in_other_processes(threaded_sums, tmp_path, monkeypatch):
     started, start = [], Child.__init__
     monkeypatch.setattr(Child, "__init__", lambda self, variables: started.append(variables) or start(self, variables))
@@ -158,6 +164,7 @@ def test_a_sweep_has_the_same_bits_in_the_driver_and_in_other_processes(threaded
     assert read_models(tmp_path / "None") == alone
 
 
+@pytest.mark.slow
 def test_a_tuning_has_the_same_bits_in_any_number_of_processes(threaded_sums, tmp_path, monkeypatch):
     monkeypatch.setattr(core_plan, "cores", lambda: 2)
     words = [*threaded_sums, "optimizer=agn", "searches=2", "trials=2", "seeds=1", "final_seeds=1", "target=0.3"]
@@ -168,6 +175,7 @@ def test_a_tuning_has_the_same_bits_in_any_number_of_processes(threaded_sums, tm
     assert read_models(tmp_path / "beside", threads=1) == alone
 
 
+@pytest.mark.slow
 def test_the_driver_says_what_its_processes_infer(machine, tmp_path, capsys):
     machine.setattr(Executor, "make", lambda self, tasks: iter(()))
     runs = combine([*SHORT.split(), "optimizer=sequential", "batch_size=1,2", f"output={tmp_path}"])
@@ -176,6 +184,7 @@ def test_the_driver_says_what_its_processes_infer(machine, tmp_path, capsys):
     assert capsys.readouterr().out.count("uses 1 of the 2 workers") == 1
 
 
+@pytest.mark.slow
 def test_a_replay_takes_the_threads_of_a_simulation(tmp_path, monkeypatch):
     jax.devices()  # so that the variable changes no thread of this process
     get_core_pool()

@@ -10,9 +10,8 @@ from distopt.cli import main
 from distopt.errors import ConfigError, ResultsError
 from distopt.runner.kept import ActiveRun
 from distopt.runs import checkpoints
-from tests.marks import repetition
 
-pytestmark = pytest.mark.vectorized
+pytestmark = [pytest.mark.slow, pytest.mark.vectorized]
 
 BOOTH = "launcher=sim model=booth model.noise=1 dataset=none epochs=null local=sgd local.learning_rate=0.001 workers=2"
 BOOTH += " optimizer=averaging optimizer.window=3 evaluate.every=4 checkpoint.every=2"
@@ -48,10 +47,10 @@ def assert_same_training(one, other):
         (f"{BOOTH} schedule=cosine schedule.length=20", "steps=21", "steps=50", 6),
         (f"{BOOTH} optimizer=downpour cluster=heterogeneous", "steps=30", "steps=50", None),
         (f"{DIGITS} dataset.partition=dirichlet dataset.alpha=0.3", "epochs=1", "epochs=2", None),
-        repetition(f"{DIGITS} launcher.width=1", "epochs=1", "epochs=2", None),
-        repetition(f"{DIGITS} optimizer=dpsgd", "epochs=1", "epochs=2", None),
-        repetition(f"{DIGITS} fragments.count=2 fragments.overlap=1 compression=int8", "epochs=1", "epochs=2", None),
-        repetition(f"{DIGITS} clients.share=0.5 clients.epochs=0.25", "epochs=1", "epochs=2", None),
+        (f"{DIGITS} launcher.width=1", "epochs=1", "epochs=2", None),
+        (f"{DIGITS} optimizer=dpsgd", "epochs=1", "epochs=2", None),
+        (f"{DIGITS} fragments.count=2 fragments.overlap=1 compression=int8", "epochs=1", "epochs=2", None),
+        (f"{DIGITS} clients.share=0.5 clients.epochs=0.25", "epochs=1", "epochs=2", None),
         (f"{WSD} schedule.decay=21", "steps=42", "steps=70", 6),  # four later checkpoints are in the decay
         (f"{WSD} schedule.decay=0.5 optimizer=synchronous", "steps=48", "steps=70", 8),
         (f"{WSD} schedule.decay=30 optimizer=downpour cluster=heterogeneous", "steps=60", "steps=90", None),

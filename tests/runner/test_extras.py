@@ -35,11 +35,13 @@ def fail(*arguments, **options):
     raise LookupError("planted")
 
 
+@pytest.mark.slow
 def test_a_model_that_indexes_a_parameter_writes_its_sample():
     run = distopt.run(f"{TEXT} model=./net.py:Net")
     assert len((run.folder / "sample.txt").read_text()) > 100
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("function", "overrides", "consequence"),
     [
@@ -62,6 +64,7 @@ def test_a_run_records_the_warning(monkeypatch, capsys, function, overrides, con
     assert f"warning: {warning}" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("function", "command", "consequence"),
     [

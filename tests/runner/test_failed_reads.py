@@ -12,6 +12,8 @@ from distopt.errors import ResultsError
 from distopt.runs import growing_table, recorder
 from distopt.system.files import memory
 
+pytestmark = pytest.mark.slow
+
 TASK = "model=booth dataset=none optimizer=averaging workers=2 optimizer.window=1 steps=7 launcher=sim"
 
 

@@ -94,6 +94,7 @@ def undisturbed(tmp_path_factory):
     return {count: distopt.run(f"{TASK} launcher=sim steps={count}", output=folder) for count in range(1, 7)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("launcher", ["sim", "replay", threads("ray")])
 def test_whichever_write_fails_the_folder_is_readable_and_has_the_model(tmp_path, undisturbed, launcher):
     trace = f"launcher.trace={undisturbed[6].folder}" if launcher == "replay" else ""
@@ -121,6 +122,7 @@ def test_whichever_write_fails_the_folder_is_readable_and_has_the_model(tmp_path
         assert arrays == numbers, write
 
 
+@pytest.mark.slow
 def test_a_checkpoint_without_room_warns_once_and_keeps_the_previous_one(tmp_path, monkeypatch, undisturbed):
     fail_writes(monkeypatch, lambda name, _: name.endswith(".npz.partial") and name[1] in "23456")
     run = distopt.run(f"{TASK} launcher=sim checkpoint.every=1", output=tmp_path)
@@ -144,6 +146,7 @@ def begin_outage(monkeypatch, code, openings=math.inf):
     fail_writes(monkeypatch, fails, code)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("openings", [1, 4, 9])
 @pytest.mark.parametrize("code", ERRORS, ids=errno.errorcode.get)
 def test_a_brief_outage_changes_no_result(tmp_path, monkeypatch, undisturbed, code, openings):
@@ -155,6 +158,7 @@ def test_a_brief_outage_changes_no_result(tmp_path, monkeypatch, undisturbed, co
     assert sum(f"{os.strerror(code)}; training goes on" in each for each in run.info["warnings"]) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("launcher", ["sim", threads("ray")])
 @pytest.mark.parametrize("code", ERRORS, ids=errno.errorcode.get)
 def test_after_a_lasting_outage_the_whole_run_is_elsewhere(tmp_path, monkeypatch, undisturbed, refuge, code, launcher):
@@ -169,6 +173,7 @@ def test_after_a_lasting_outage_the_whole_run_is_elsewhere(tmp_path, monkeypatch
     assert read_model(run.folder) == read_model(undisturbed[6].folder)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loss", ["folder", "commits.arrow", "rows"])
 def test_a_model_whose_folder_is_gone_still_predicts(tmp_path, monkeypatch, capsys, refuge, loss):
     words = "launcher=sim launcher.width=1 model=logistic workers=2 optimizer.window=1 steps=6 evaluate.points=1"
@@ -194,6 +199,7 @@ def test_a_model_whose_folder_is_gone_still_predicts(tmp_path, monkeypatch, caps
     assert loss == "folder" or str(saved) in distopt.load(folder).info["reason"]
 
 
+@pytest.mark.slow
 @needs_linux("posix_fallocate")
 @pytest.mark.parametrize(
     ("code", "remedy"),
@@ -221,6 +227,7 @@ def test_a_refused_reservation_refuses_all_runs_and_leaves_nothing(tmp_path, mon
     assert [*tmp_path.iterdir()] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("launcher", ["sim", "sim launcher.width=1", threads("ray")])
 @pytest.mark.parametrize("optimizer", ["dpsgd", "averaging", "downpour"])
 def test_no_launcher_saves_weights_that_are_not_finite(tmp_path, launcher, optimizer):
@@ -247,6 +254,7 @@ def test_an_output_on_a_full_disk_ends_no_run(tmp_path, monkeypatch):
     assert run.status == "done"
 
 
+@pytest.mark.slow
 @needs_linux("posix_fallocate")
 def test_the_models_room_is_held_during_training_and_is_free_when_it_is_saved(tmp_path, monkeypatch):
     held = []
@@ -262,6 +270,7 @@ def test_the_models_room_is_held_during_training_and_is_free_when_it_is_saved(tm
     assert held == pytest.approx([4 * run.info["parameters"], 0], abs=8192)
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 @pytest.mark.parametrize(
     ("settings", "place"),
@@ -291,6 +300,7 @@ def test_a_checkpoint_without_scratch_space_is_skipped(tmp_path, monkeypatch, se
     assert 0 < len(attempts) <= 4, "each of two processes tries once for each of two checkpoints"
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 def test_the_center_outlives_a_scratch_disk_that_fills_up(tmp_path, monkeypatch, undisturbed):
     monkeypatch.setattr("distopt.launchers.ray.control.snapshots.SNAPSHOT_MEMORY", 0)
@@ -301,6 +311,7 @@ def test_the_center_outlives_a_scratch_disk_that_fills_up(tmp_path, monkeypatch,
     assert read_model(run.folder) == read_model(undisturbed[6].folder)
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 def test_a_restart_returns_to_a_checkpoint_that_could_not_be_written(tmp_path, monkeypatch):
     skipped = []

@@ -37,6 +37,8 @@ from distopt.search.tuning.trials import Trials
 from distopt.system.files.untrusted import read_mapping
 from tests.compat.snapshots import date_back
 
+pytestmark = pytest.mark.slow
+
 TASK = """\
 from pathlib import Path
 import flax.linen as nn
@@ -173,7 +175,7 @@ def interrupt(overrides):
     return folder
 
 
-@pytest.mark.parametrize("seed", [3, pytest.param(4, marks=pytest.mark.repetition)])
+@pytest.mark.parametrize("seed", [3, 4])
 def test_no_history_changes_a_result_or_makes_a_command_repeat_its_work(move, seed):
     generator, history = random.Random(seed), [Version()]
     trained, tuned = {}, set()  # updates that a run of each version has; the versions with a tuning

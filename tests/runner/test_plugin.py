@@ -20,12 +20,12 @@ from distopt.runner.attempts import Made
 from distopt.runs.results import load_all
 from distopt.system import signals
 from scripts.tools.processes import distopt as command
-from tests.marks import repetition
 
 TASK = ["launcher=sim", "model=booth", "dataset=none", "local=sgd", "workers=2", "stop.updates=20"]
 
 
-@pytest.mark.parametrize("launcher", [repetition("joblib hydra.launcher.n_jobs=2"), "submitit_local"])
+@pytest.mark.slow
+@pytest.mark.parametrize("launcher", ["joblib hydra.launcher.n_jobs=2", "submitit_local"])
 def test_a_sweep_makes_one_job_for_each_missing_run(tmp_path, launcher):
     words = ["run", "-m", *TASK, *f"hydra/launcher={launcher}".split(), "output=my runs"]
     first = command(*words, "optimizer=agn", cwd=tmp_path)
@@ -41,6 +41,7 @@ def test_a_sweep_makes_one_job_for_each_missing_run(tmp_path, launcher):
     assert runs["adag"].evals["loss"].tolist() == here.evals["loss"].tolist()
 
 
+@pytest.mark.slow
 def test_a_launcher_that_cannot_start_is_one_line(tmp_path):
     told = command("run", "-m", *TASK, "seed=0,1", "hydra/launcher=joblib", "hydra.launcher.n_jobs=0", cwd=tmp_path)
     assert told.returncode == 1
@@ -48,6 +49,7 @@ def test_a_launcher_that_cannot_start_is_one_line(tmp_path):
     assert "Traceback" not in told.stderr
 
 
+@pytest.mark.slow
 def test_a_job_without_a_result_costs_only_its_own_run(tmp_path, monkeypatch, capsys):
     """The first job dies before its run, and the second one after it. Each runs only once it is awaited."""
 
@@ -75,11 +77,13 @@ def test_a_job_without_a_result_costs_only_its_own_run(tmp_path, monkeypatch, ca
     assert "3 runs: 1 failed, 2 stopped" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_a_tuning_does_not_ignore_a_launcher():
     with pytest.raises(ConfigError, match="hydra/launcher: only `distopt run -m` uses it"):
         combine(["seed=0,1", "hydra/launcher=joblib"])
 
 
+@pytest.mark.slow
 def test_a_preempted_job_is_requeued_and_resumes(tmp_path):
     words = [*TASK[:-1], "stop.updates=3000", "launcher.width=1", "checkpoint.every=100", "name=job"]
     with ThreadPoolExecutor(1) as pool:

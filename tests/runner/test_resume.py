@@ -24,7 +24,6 @@ from distopt.runs.recorder import make_folder
 from distopt.runs.results import Run
 from distopt.system.files.lock import Lock
 from scripts.tools.processes import Launched
-from tests.marks import mark_repetitions
 from tests.runner.interruptions import assert_equal, cut, last_checkpoint
 
 BOOTH = ["launcher=sim", "model=booth", "dataset=none", "local=sgd", "local.learning_rate=0.001", "optimizer=adag"]
@@ -39,6 +38,7 @@ def run(output: Path, *overrides: str) -> Run:
     return distopt.run([*SMALL, f"output={output}", *overrides])
 
 
+@pytest.mark.slow
 def test_a_run_killed_three_times_is_the_run_that_was_not(tmp_path: Path) -> None:
     folder = tmp_path / "results" / "killed"
     words, reached = [*LONG, "name=killed"], 0
@@ -65,6 +65,7 @@ def whole(tmp_path_factory: pytest.TempPathFactory) -> Run:
     return run(tmp_path_factory.mktemp("whole"))
 
 
+@pytest.mark.slow
 def test_a_damaged_checkpoint_is_told_and_the_one_before_is_used(tmp_path: Path, whole: Run) -> None:
     folder = cut(run(tmp_path))
     (folder / "checkpoints" / "40.npz").write_bytes(b"PK")
@@ -77,6 +78,7 @@ def test_a_damaged_checkpoint_is_told_and_the_one_before_is_used(tmp_path: Path,
     assert [path.name for path in sorted((folder / "undone").iterdir())] == ["1-commits.parquet", "1-evals.parquet"]
 
 
+@pytest.mark.slow
 def test_without_a_checkpoint_a_run_starts_anew(tmp_path: Path, whole: Run) -> None:
     folder = cut(run(tmp_path), rows=15, keep=0)
     resumed = distopt.run([f"resume={folder}"])
@@ -110,8 +112,9 @@ def killed_at(moment: int, words: list[str], monkeypatch: pytest.MonkeyPatch) ->
     return left[0] < 0
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning")
-@pytest.mark.parametrize("first", mark_repetitions(MOMENTS, [6, 18]))
+@pytest.mark.parametrize("first", MOMENTS)
 def test_killed_at_any_moment_a_run_can_be_read_and_goes_on(
     tmp_path: Path, whole: Run, monkeypatch: pytest.MonkeyPatch, first: int
 ) -> None:
@@ -127,6 +130,7 @@ def test_killed_at_any_moment_a_run_can_be_read_and_goes_on(
     assert_equal(results.load(folder), whole)
 
 
+@pytest.mark.slow
 def test_what_would_be_another_run_is_refused(tmp_path: Path) -> None:
     folder = cut(run(tmp_path))
     before = {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
@@ -162,11 +166,13 @@ def test_what_happens_without_a_lost_worker_may_be_changed(tmp_path: Path) -> No
         assert pick_up(changed, locks).info["fingerprint"] == info["fingerprint"]
 
 
+@pytest.mark.slow
 def test_a_run_that_has_ended_is_not_resumed(whole: Run) -> None:
     with pytest.raises(ResultsError, match="the run is stopped"):
         distopt.run([f"resume={whole.folder}"])
 
 
+@pytest.mark.slow
 def test_a_sweep_goes_on_with_what_was_cut_off(tmp_path: Path, whole: Run) -> None:
     folder = cut(run(tmp_path))
     found: list[Any] = []
@@ -180,6 +186,7 @@ def test_a_sweep_goes_on_with_what_was_cut_off(tmp_path: Path, whole: Run) -> No
     assert len(list(tmp_path.glob("*/run.json"))) == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["name=job", "name=null"])
 def test_a_repeated_command_continues(tmp_path, whole, name):
     folder = cut(run(tmp_path, name))
@@ -188,12 +195,14 @@ def test_a_repeated_command_continues(tmp_path, whole, name):
     assert_equal(again, whole)
 
 
+@pytest.mark.slow
 def test_a_name_with_other_settings_is_refused_with_the_way_to_resume(tmp_path):
     folder = cut(run(tmp_path, "name=job"))
     with pytest.raises(ResultsError, match=f"resume={folder}"):
         run(tmp_path, "name=job", "seed=1")
 
 
+@pytest.mark.slow
 def test_other_code_resumes_only_on_request_and_is_recorded(tmp_path, whole):
     folder = cut(run(tmp_path))
     (folder / "run.json").write_text(json.dumps(json.loads((folder / "run.json").read_text()) | {"code": "older"}))
@@ -204,6 +213,7 @@ def test_other_code_resumes_only_on_request_and_is_recorded(tmp_path, whole):
     assert any("other code" in warning for warning in resumed.info["warnings"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("where", ["preparation.building.build", "run.Display"])
 @pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning")
 def test_no_failure_leaves_a_lock(tmp_path, whole, monkeypatch, where):
@@ -218,6 +228,7 @@ def test_no_failure_leaves_a_lock(tmp_path, whole, monkeypatch, where):
     gc.collect()
 
 
+@pytest.mark.slow
 def test_the_progress_line_of_a_resumed_run_counts_the_earlier_epochs(tmp_path, monkeypatch):
     words = ["launcher=sim", "model=logistic", "workers=2", "steps=300", "epochs=null", "checkpoint.every=20"]
     first = distopt.run([*words, f"output={tmp_path}"])

@@ -109,6 +109,7 @@ def test_what_the_machine_lacks_is_a_reason_and_no_traceback(
     assert run.info["reason"].startswith(told)
 
 
+@pytest.mark.slow
 def test_runs_that_ended_before_another_failed_are_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """With room for a single run at a time the second one fails."""
     train = sim.train
@@ -128,6 +129,7 @@ def test_runs_that_ended_before_another_failed_are_kept(tmp_path: Path, monkeypa
     ] * 2
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("heeded")
 def test_ctrl_c_in_python_leaves_a_checkpoint_from_which_the_call_resumes(tmp_path, monkeypatch):
     launch = sim.launch
@@ -166,6 +168,7 @@ def handled_by_caller():
     signal.signal(signal.SIGINT, before)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("handled_by_caller")
 def test_signals_are_the_callers_unless_asked_for(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     handlers = [signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)]

@@ -13,10 +13,9 @@ from distopt.runner.run import run_together
 from distopt.runs import results
 from distopt.training.evaluation.evaluator import Evaluator
 from scripts.tools.processes import Launched
-from tests.marks import repetition
 from tests.runner.interruptions import After, assert_equal, last_checkpoint
 
-pytestmark = pytest.mark.vectorized
+pytestmark = [pytest.mark.slow, pytest.mark.vectorized]
 
 BOOTH = ["model=booth", "dataset=none", "local=sgd", "local.learning_rate=0.001", "model.noise=1"]
 RARELY = ["checkpoint.seconds=3600", "evaluate.points=1"]
@@ -48,7 +47,7 @@ def test_model_and_checkpoint_are_saved_before_the_last_evaluation(tmp_path, mon
 
 
 @pytest.mark.ray
-@pytest.mark.parametrize("number", [signal.SIGTERM, repetition(signal.SIGUSR1)])
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGUSR1])
 def test_a_signal_to_every_process_of_a_job_loses_nothing(tmp_path, number):
     words = [*BOOTH, "workers=2", "stop.seconds=8", "checkpoint.seconds=3600", "name=job", f"output={tmp_path}"]
     folder = tmp_path / "job"

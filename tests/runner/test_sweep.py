@@ -20,7 +20,6 @@ from distopt.runner.sweep import End, Sweep, duration
 from distopt.runs.results import load
 from distopt.runs.stops import Cause, Stop
 from scripts.tools.processes import Launched
-from tests.marks import repetition
 from tests.runner.sweeps import SMALL, sweep
 
 
@@ -36,6 +35,7 @@ def change(folder: Path | None, **info: Any) -> None:
     path.write_text(json.dumps(json.loads(path.read_text()) | info))
 
 
+@pytest.mark.slow
 def test_finished_runs_are_kept_and_seeds_are_added(tmp_path: Path) -> None:
     first, told = sweep(tmp_path, "seed=0,1")
     assert [(end.label, end.status, end.before) for end in first] == [
@@ -51,6 +51,7 @@ def test_finished_runs_are_kept_and_seeds_are_added(tmp_path: Path) -> None:
     assert len(list(tmp_path.glob("*/run.json"))) == 3
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("every_count")
 def test_seeds_of_each_configuration_are_trained_together(tmp_path: Path) -> None:
     made: list[Any] = []
@@ -60,6 +61,7 @@ def test_seeds_of_each_configuration_are_trained_together(tmp_path: Path) -> Non
     assert " and 1 more  2/4 runs" in told
 
 
+@pytest.mark.slow
 def test_what_failed_or_was_computed_by_other_code_is_repeated(tmp_path: Path) -> None:
     first, _ = sweep(tmp_path, "seed=0,1,2,3")
     change(first[0].folder, status="failed")
@@ -74,6 +76,7 @@ def test_what_failed_or_was_computed_by_other_code_is_repeated(tmp_path: Path) -
     assert told.count("other code") == 1
 
 
+@pytest.mark.slow
 def test_a_run_that_diverges_is_an_answer(tmp_path: Path) -> None:
     overrides = (
         "optimizer=downpour",
@@ -88,6 +91,7 @@ def test_a_run_that_diverges_is_an_answer(tmp_path: Path) -> None:
     assert all(end.before for end in again)
 
 
+@pytest.mark.slow
 def test_a_run_diverged_if_only_its_last_update_spoiled_the_center(tmp_path: Path) -> None:
     once = ["optimizer=averaging", "workers=2", "optimizer.window=1", "steps=1"]
     ends, _ = sweep(tmp_path, "model=rosenbrock", *once, "local.learning_rate=0.001,1e12")
@@ -95,6 +99,7 @@ def test_a_run_diverged_if_only_its_last_update_spoiled_the_center(tmp_path: Pat
     assert "final center" in str(ends[1].reason)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("every_count")
 def test_a_run_that_fails_is_named_at_once_and_the_others_go_on(tmp_path: Path) -> None:
     ends, told = sweep(tmp_path, "model.start=[1,2],[1],[2,1]", "epochs=null,0")
@@ -107,6 +112,7 @@ def test_a_run_that_fails_is_named_at_once_and_the_others_go_on(tmp_path: Path) 
     assert [end.folder is None for end in ends] == [False, True, True, True, False, True]
 
 
+@pytest.mark.slow
 def test_few_runs_that_share_programs_train_in_equal_numbers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     sizes = []
 
@@ -120,12 +126,14 @@ def test_few_runs_that_share_programs_train_in_equal_numbers(tmp_path: Path, mon
     assert sizes == [2, 2, 2]
 
 
+@pytest.mark.slow
 def test_of_runs_that_train_together_one_may_be_refused(tmp_path: Path) -> None:
     ends, _ = sweep(tmp_path, "optimizer=downpour", "local=momentum", "local.clip_norm=0.5,-0.5,1.5")
     assert [end.status for end in ends] == ["stopped", "failed", "stopped"]
     assert "local.clip_norm=-0.5 must be" in str(ends[1].reason)
 
 
+@pytest.mark.slow
 def test_a_mistake_of_ours_costs_one_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -144,6 +152,7 @@ def test_a_mistake_of_ours_costs_one_run(
     assert "fails_once" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_an_interruption_ends_the_sweep_and_keeps_what_is_there(tmp_path: Path) -> None:
     def interrupt(end: End, run: Any) -> None:
         if end.label == "batch_size=2":
@@ -155,6 +164,7 @@ def test_an_interruption_ends_the_sweep_and_keeps_what_is_there(tmp_path: Path) 
     assert [end.before for end in again] == [True, True, False]
 
 
+@pytest.mark.slow
 def test_the_same_run_twice_in_a_sweep_is_made_once(tmp_path: Path) -> None:
     ends, _ = sweep(tmp_path, "seed=0,1,0")
     assert [end.before for end in ends] == [False, False, True]
@@ -162,6 +172,7 @@ def test_the_same_run_twice_in_a_sweep_is_made_once(tmp_path: Path) -> None:
     assert len(list(tmp_path.glob("*/run.json"))) == 2
 
 
+@pytest.mark.slow
 def test_two_sweeps_at_once_make_every_run_once(tmp_path: Path) -> None:
     words = ["run", "-m", *SMALL, "batch_size=1,2,3,4", f"output={tmp_path / 'runs'}"]
     folders = [tmp_path / name for name in ("a", "b")]
@@ -175,6 +186,7 @@ def test_two_sweeps_at_once_make_every_run_once(tmp_path: Path) -> None:
     assert [path.name for path in (tmp_path / "runs").glob(".*")] == [".distopt.sha256"], "no lock is left"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("processes", [1, 2])
 def test_what_another_process_makes_comes_last_and_is_made_if_that_one_ends_without_it(
     tmp_path: Path, processes: int
@@ -196,6 +208,7 @@ def test_what_another_process_makes_comes_last_and_is_made_if_that_one_ends_with
     assert "waiting for runs of another process: batch_size=1" in told
 
 
+@pytest.mark.slow
 def test_a_run_that_another_process_made_under_a_name_is_not_made_again(tmp_path: Path) -> None:
     first, _ = sweep(tmp_path, "seed=5", "name=mine")
     assert first[0].folder
@@ -214,6 +227,7 @@ def test_a_run_that_another_process_made_under_a_name_is_not_made_again(tmp_path
     assert [(end.folder and end.folder.name == "mine", end.before) for end in ends] == [(True, True), (False, False)]
 
 
+@pytest.mark.slow
 def test_a_run_with_a_name_that_was_cut_off_is_made_anew_and_the_old_one_kept(tmp_path: Path) -> None:
     ends, _ = sweep(tmp_path, "name=mine")
     change(ends[0].folder, status="interrupted")
@@ -223,6 +237,7 @@ def test_a_run_with_a_name_that_was_cut_off_is_made_anew_and_the_old_one_kept(tm
     assert (tmp_path / "mine-before" / "run.json").is_file()
 
 
+@pytest.mark.slow
 def test_seeds_that_train_together_wait_for_the_one_that_is_made_elsewhere(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -243,6 +258,7 @@ def test_seeds_that_train_together_wait_for_the_one_that_is_made_elsewhere(
     assert told.count("waiting for runs of another process") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("moment", ["between", "meanwhile"])
 def test_ctrl_c_ends_a_sweep_of_several_processes(tmp_path: Path, moment: str) -> None:
     def interrupt(end: End, run: Any) -> None:
@@ -259,6 +275,7 @@ def test_ctrl_c_ends_a_sweep_of_several_processes(tmp_path: Path, moment: str) -
     assert {end.status for end in again} == {"stopped"}
 
 
+@pytest.mark.slow
 def test_a_killed_sweep_leaves_no_process_and_its_runs_go_on(tmp_path: Path) -> None:
     def told() -> list[str]:
         # A new run's folder has a hidden name until it is complete.
@@ -299,7 +316,8 @@ PARTS = [
 ]
 
 
-@pytest.mark.parametrize("processes", [1, repetition(2)])
+@pytest.mark.slow
+@pytest.mark.parametrize("processes", [1, 2])
 def test_a_student_waits_for_its_teacher_and_is_known_by_it(tmp_path: Path, processes: int) -> None:
     student, teacher = (
         compose([*PARTS, f"output={tmp_path}", *more])
@@ -315,6 +333,7 @@ def test_a_student_waits_for_its_teacher_and_is_known_by_it(tmp_path: Path, proc
     assert [(end.before, end.folder) for end in again] == [(True, end.folder) for end in ends]
 
 
+@pytest.mark.slow
 def test_a_teacher_is_made_where_its_student_looks_for_it(tmp_path: Path) -> None:
     words = [*PARTS, f"output={tmp_path}"]
     runner.run(compose([*words, "name=other"]))
@@ -323,6 +342,7 @@ def test_a_teacher_is_made_where_its_student_looks_for_it(tmp_path: Path) -> Non
     assert [(end.status, end.before) for end in ends] == [("done", False)] * 2
 
 
+@pytest.mark.slow
 def test_students_of_a_teacher_that_fails_fail_with_a_line_and_others_go_on(tmp_path: Path) -> None:
     (tmp_path / "first").mkdir()
     student, teacher, alone = (
@@ -335,6 +355,7 @@ def test_students_of_a_teacher_that_fails_fail_with_a_line_and_others_go_on(tmp_
     assert "exists; choose another name" in str(ends[1].reason)
 
 
+@pytest.mark.slow
 def test_the_replicas_of_a_finished_run_are_freed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("distopt.system.garbage.GROWTH", 0)
     monkeypatch.setattr("distopt.system.garbage._held", 0)

@@ -25,6 +25,7 @@ CHOSEN = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("overrides", "what", "served"), CHOSEN)
 def test_the_end_of_a_run_says_what_its_numbers_are_of(
     tmp_path: Path, overrides: list[str], what: str, served: bool
@@ -54,6 +55,7 @@ def test_the_progress_line_says_what_its_number_is_of(monkeypatch: pytest.Monkey
     assert printed.getvalue() == "update 5  time 1.0 s  loss of the workers' mean 0.5000  loss 2.0000\n"
 
 
+@pytest.mark.slow
 def test_progress_counts_all_seeds_within_80_columns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("distopt.runner.display.LOG_EVERY_S", -1)
     printed = StringIO()

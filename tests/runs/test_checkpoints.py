@@ -36,6 +36,7 @@ def found(folder: Path) -> tuple[int | None, list[str]]:
     return checkpoint and checkpoint.update, problems
 
 
+@pytest.mark.slow
 def test_what_is_read_is_what_was_written(tmp_path: Path) -> None:
     write(tmp_path, taken(7))
     checkpoint, problems = latest(tmp_path, RUN, ROWS)

@@ -7,6 +7,8 @@ import pytest
 import distopt
 from distopt.report import ends
 
+pytestmark = pytest.mark.slow
+
 TWO_SPEEDS = (
     "launcher=sim model=quadratics dataset=quadratics dataset.curvatures=[2,2] dataset.optima=[1,-1] batch_size=1 "
     "workers=2 optimizer=rescaled optimizer.window=1 local=sgd local.learning_rate=0.001 epochs=null stop.updates=70 "

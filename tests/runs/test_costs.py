@@ -5,6 +5,8 @@ import pytest
 
 import distopt
 
+pytestmark = pytest.mark.slow
+
 TASK = "launcher=sim launcher.width=1 model=logistic workers=8 steps=40 local=sgd evaluate.every=1 evaluate.samples=64"
 LOCAL_SGD = "optimizer=averaging optimizer.window=2"
 REGIONS = "optimizer=hierarchical optimizer.window=2 optimizer.period=1"

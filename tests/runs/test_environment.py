@@ -56,6 +56,7 @@ def interrupt(*overrides):
     return run
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     [
@@ -75,6 +76,7 @@ def test_no_file_has_the_value_and_reading_results_needs_no_variable(monkeypatch
     assert list_holders() == []
 
 
+@pytest.mark.slow
 def test_a_message_of_the_users_code_is_concealed(monkeypatch, capsys):
     monkeypatch.setenv("TOKEN", f"{SECRET}-expired")
     assert main(["run", "-m", "seed=0,1", *TASK, *TOKEN]) == 1
@@ -83,6 +85,7 @@ def test_a_message_of_the_users_code_is_concealed(monkeypatch, capsys):
     assert list_holders() == []
 
 
+@pytest.mark.slow
 def test_resuming_reads_the_variable_again_and_checks_the_data(monkeypatch):
     whole = interrupt(TOKEN)
     monkeypatch.delenv("TOKEN")
@@ -100,6 +103,7 @@ def test_resuming_reads_the_variable_again_and_checks_the_data(monkeypatch):
     assert list_holders() == []
 
 
+@pytest.mark.slow
 def test_a_model_needs_its_variable_and_the_same_value(monkeypatch):
     whole = interrupt(KEY)
     assert distopt.load(whole.folder).predict(np.ones((1, 2), "f")).shape == (1,)
@@ -115,6 +119,7 @@ def test_a_model_needs_its_variable_and_the_same_value(monkeypatch):
     assert list_holders() == []
 
 
+@pytest.mark.slow
 def test_two_values_are_two_runs_and_two_tunings(monkeypatch):
     for value in (SECRET, "zq7second"):
         monkeypatch.setenv("TOKEN", value)
@@ -124,6 +129,7 @@ def test_two_values_are_two_runs_and_two_tunings(monkeypatch):
     assert len(json.loads(Path("tuning/tuning.json").read_text())["tunings"]) == 2
 
 
+@pytest.mark.slow
 def test_a_path_from_the_environment_trains_resumes_and_predicts(monkeypatch):
     Path("zq7store").mkdir()
     Path("zq7store/rows.csv").write_text("a,b,label\n" + "".join(f"{i % 7},{i % 5},{i % 2}\n" for i in range(60)))

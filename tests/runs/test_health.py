@@ -89,6 +89,7 @@ def test_leaving_a_plateau_late_in_a_schedule_is_no_annealing():
     assert diagnose_curves([LossCurve("train", updates, progress, losses)], 3.08).health == "still improving"
 
 
+@pytest.mark.slow
 def test_a_curve_that_only_its_schedule_flattens_is_still_improving(tmp_path):
     schedule = "schedule=step schedule.milestones=[0.5] schedule.factor=0.001"
     run = distopt.run(f"{BOOTH} {schedule} local.learning_rate=0.002 output={tmp_path}")
@@ -107,6 +108,7 @@ def test_runs_that_did_not_finish(tmp_path, status, health):
     assert judge(tmp_path, FALLING, status=status) == health
 
 
+@pytest.mark.slow
 def test_python_and_the_summary_show_an_unstable_run_with_its_remedy(tmp_path, capsys):
     run = distopt.run(f"{BOOTH} local.learning_rate=0.12 output={tmp_path}")  # above 2 / 18, the limit of stability
     (warning,) = run.info["warnings"]
@@ -116,6 +118,7 @@ def test_python_and_the_summary_show_an_unstable_run_with_its_remedy(tmp_path, c
     assert warning in summary(run)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("length", "final", "warns"), [(10, 0, True), (10, 0.1, False), (20, 0, False)])
 def test_steps_at_the_learning_rate_zero_get_a_warning(tmp_path, capsys, length, final, warns):
     distopt.run(f"{BOOTH} schedule=wsd schedule.length={length} schedule.final={final} output={tmp_path}")

@@ -9,6 +9,8 @@ from scripts.health.problems import PROBLEMS
 from scripts.health.scoring import judge_curves, tabulate_errors
 from scripts.tools.manual import DOCS, read
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def stored():

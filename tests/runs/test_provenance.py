@@ -39,6 +39,7 @@ def test_sources_that_only_read_do_not(package: Path, source: str) -> None:
     assert provenance.hash_code(package) == before
 
 
+@pytest.mark.slow
 def test_versions_of_numerical_packages_and_the_optimizers_own_module_count(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -77,6 +78,7 @@ def test_a_cell_of_a_notebook_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     assert found[0] != found[1]
 
 
+@pytest.mark.slow
 def test_the_whole_package_of_a_model_counts_or_its_part_of_a_large_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

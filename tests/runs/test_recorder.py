@@ -50,6 +50,7 @@ def test_a_run_that_goes_on_can_be_read(book: Recorder, commits: pd.DataFrame) -
     book.finish(ENDED, SECONDS)
 
 
+@pytest.mark.slow
 def test_a_cut_stream_is_read_up_to_its_last_complete_batch(book: Recorder, commits: pd.DataFrame) -> None:
     stream = book.folder / "commits.arrow"
     ends = []

@@ -37,6 +37,7 @@ def received(folder, group, **settings):
     return copy
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("group", "settings"),
     [
@@ -61,6 +62,7 @@ def test_a_folder_can_neither_opt_in_nor_choose_a_cluster():
     assert trust.privileged(config) == ["launcher.address=127.0.0.1:1", "teacher=other"]
 
 
+@pytest.mark.slow
 def test_the_opt_in_runs_the_code(here):
     folder = received(distopt.run(SMALL).folder, "model", name="marker:model")
     with pytest.raises(ConfigError, match="trust_code=true"):
@@ -70,6 +72,7 @@ def test_the_opt_in_runs_the_code(here):
     assert main(["replay", str(folder), "--trust-code"]) == 0
 
 
+@pytest.mark.slow
 def test_readers_import_nothing(here):
     for seed in range(3):
         run = distopt.run(f"launcher=sim model=booth dataset=none workers=1 steps=50 evaluate.every=1 seed={seed}")
@@ -78,6 +81,7 @@ def test_readers_import_nothing(here):
     assert "marker" not in sys.modules
 
 
+@pytest.mark.slow
 def test_own_runs_are_known_when_copied_or_unsigned_but_not_to_others(here, monkeypatch):
     run = distopt.run([*SMALL, "model.name=marker:model"])
     copy = shutil.copytree(run.folder, here / "copy")

@@ -3,10 +3,11 @@
 import pytest
 
 from scripts.batch_statistics import ROUNDS, build, measure
-from tests.marks import repetition
+
+pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("partition", ["iid", repetition("label")])
+@pytest.mark.parametrize("partition", ["iid", "label"])
 def test_those_computed_anew_are_as_good_as_any(partition: str) -> None:
     found = {which: values[-1] for which, values in measure(build(partition), every=ROUNDS).items()}
     assert found["recompute"] > found["average"] - 0.01

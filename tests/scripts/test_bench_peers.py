@@ -36,6 +36,7 @@ def test_the_pages_show_what_was_measured():
         assert file.read_text(encoding="utf-8") == text, "run `python -m scripts.bench.publish`"
 
 
+@pytest.mark.slow
 def test_rows_are_saved_one_by_one_and_a_second_call_measures_what_failed(tmp_path, monkeypatch):
     monkeypatch.setattr(publish, "MEASURED", Path(shutil.copy(publish.MEASURED, tmp_path)))
     divisors = iter([0, 4, 2])
@@ -53,6 +54,7 @@ def test_unequal_work_is_refused(theirs):
         [*measures(WORK, [(1.0, Result(1.0, 5, 1.0))], "PyTorch", [(1.0, theirs)])]
 
 
+@pytest.mark.slow
 def test_both_sides_have_the_same_models_and_samples(tmp_path, monkeypatch):
     pytest.importorskip("torch")
     from scripts.bench.peers.networks import NETWORKS

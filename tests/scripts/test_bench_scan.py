@@ -16,6 +16,7 @@ def test_the_methods_come_from_the_registries():
     assert "topology=ring optimizer=dpsgd" in scan.list_methods("topology")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("size", "parameters", "arrays"), [("base", 1e5, 6), ("parameters", 1e6, 6), ("arrays", 1e5, 60)]
 )
@@ -34,6 +35,7 @@ def test_each_slow_method_is_published_with_its_worst_size_or_else_the_slowest()
     assert [line.values for line in scan.select_worst([*rows, watched])] == [[20], [14], [3]]
 
 
+@pytest.mark.slow
 def test_a_round_has_a_step_of_every_worker_also_without_a_barrier():
     overrides = "optimizer=downpour workers=3 model.hidden=[4] optimizer.window=2"
     assert next(scan.time_rounds(overrides, count().__next__)) == 1e3 * 3 / 4  # one tick for two commits of two steps

@@ -42,6 +42,7 @@ def find_gain(defender, seed):
     return max((defender.published["only"].time / compute_time(setting) for setting in challengers), default=1)
 
 
+@pytest.mark.slow
 def test_it_finds_a_gain_that_needs_two_changes_at_once_in_spite_of_noise():
     gains = [find_gain(make_defender(STUCK, noise=0.15), str(seed)) for seed in range(10)]
     assert sum(gain >= challenge.REPLACES for gain in gains) >= 9
@@ -89,6 +90,7 @@ def test_each_condition_has_its_own_challenger_if_that_is_promising():
     assert challenge.choose_challengers(published, []) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", read_benchmark().optimizers, ids=str)
 def test_every_hyperparameter_of_a_baseline_is_drawn(method):
     (contender,) = build_contenders(method)

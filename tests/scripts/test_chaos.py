@@ -11,7 +11,6 @@ from distopt.runs.results import load
 from scripts.chaos.account import Account, account, interval
 from scripts.chaos.disturb import disturbed, plan
 from scripts.chaos.page import summary, write
-from tests.marks import repetition
 
 TASK = [
     "launcher=ray",
@@ -23,8 +22,9 @@ TASK = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.ray
-@pytest.mark.parametrize(("optimizer", "loss"), [repetition("adag", "continue"), ("easgd", "replace")])
+@pytest.mark.parametrize(("optimizer", "loss"), [("adag", "continue"), ("easgd", "replace")])
 def test_a_disturbed_run_applies_every_commit_once(tmp_path: Path, optimizer: str, loss: str) -> None:
     faults = plan(random.Random(1), kills=1, stops=1)
     overrides = [*TASK, f"optimizer={optimizer}", f"launcher.on_worker_loss={loss}"]
@@ -55,6 +55,7 @@ def test_the_plan_is_that_of_its_seed() -> None:
     assert all(0.05 <= fault.after <= 0.5 for fault in first)
 
 
+@pytest.mark.slow
 def test_the_interval_holds_one_more_run_of_the_same_kind() -> None:
     rng = np.random.default_rng(0)
     inside = 0

@@ -81,6 +81,7 @@ def read_optimizers(source):
     return {compose(command, str(ROOT / CONFIG_DIR)).optimizer.name for command in commands.values()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "entry", [entry for entry in evidence.EVIDENCE if entry.source], ids=lambda entry: entry.source
 )

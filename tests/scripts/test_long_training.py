@@ -61,6 +61,7 @@ def test_every_compared_method_can_find_every_window(method, window):
     assert (best[WINDOW], best[RATE]) == (window, 0.002)
 
 
+@pytest.mark.slow
 def test_one_worker_with_a_window_takes_the_steps_of_gradient_accumulation(tmp_path):
     common = ["launcher=sim", "model=logistic", "epochs=null", "evaluate.points=1", f"output={tmp_path}"]
     method = protocol.ONE_WORKER
@@ -121,6 +122,7 @@ def test_no_search_was_cut_short_by_its_grid_or_by_its_first_evaluation():
         assert summary["time_s"] is None or summary["time_s"] > 1.1 * first_evaluation_s
 
 
+@pytest.mark.slow
 def test_a_stored_run_repeats_on_a_network_where_an_exchange_takes_30_steps(tmp_path, monkeypatch):
     monkeypatch.chdir(ROOT)
     planned = protocol.plan_run(protocol.DILOCO, 2.1, protocol.DILOCO.start, protocol.SEARCH_SEED)

@@ -14,9 +14,9 @@ from scripts.references import api, configuration, examples, optimizers
 from scripts.references.config_files import read_config_file
 from scripts.references.source import find_definition, list_public_names
 from scripts.tools.manual import DOCS, commands
-from tests.marks import mark_repetitions
 
 
+@pytest.mark.slow
 def test_each_method_has_a_page_with_a_valid_command():
     pages = sorted(DOCS.glob("reference/optimizers/*"))
     assert {page.stem for page in pages} == set(descriptions("optimizer"))
@@ -33,6 +33,7 @@ def test_the_index_lists_each_method_once_and_in_its_family():
     assert "[`dpsgd`]" in index.partition("## Decentralized")[2].partition("## ")[0]
 
 
+@pytest.mark.slow
 def test_a_page_has_equations_all_settings_and_a_linked_source():
     for method in optimizers.read_methods():
         page = "\n".join(optimizers.render_page(method))
@@ -45,6 +46,7 @@ def test_a_page_has_equations_all_settings_and_a_linked_source():
         assert re.findall(r"arXiv:([\d.]*\d)", page) == re.findall(r"\(https://arxiv.org/abs/(.*?)\)", page)
 
 
+@pytest.mark.slow
 def test_a_command_has_an_inner_optimizer_that_a_tuning_tries():
     for method in optimizers.read_methods():
         inner = read_config_file(f"optimizer/{method.name}").tune.get("local")
@@ -52,18 +54,21 @@ def test_a_command_has_an_inner_optimizer_that_a_tuning_tries():
         assert not inner or f"local={of_paper}" in method.overrides.split()
 
 
-@pytest.mark.parametrize("name", mark_repetitions(descriptions("optimizer"), ["fednova", "scaffold", "sgp"]))
+@pytest.mark.slow
+@pytest.mark.parametrize("name", descriptions("optimizer"))
 def test_a_command_gives_the_result_on_its_page(name):
     (overrides,) = (method.overrides for method in optimizers.read_methods() if method.name == name)
     assert examples.measure_result(overrides) == pytest.approx(optimizers.read_results()[overrides], rel=0.02)
 
 
+@pytest.mark.slow
 def test_a_result_tells_sent_from_received_bytes():
     result = examples.measure_result("launcher=sim model=logistic optimizer=diloco compression=int8 steps=10")
     assert result.bytes_down == 4 * result.parameters
     assert result.bytes_up == pytest.approx(result.parameters, rel=0.1)
 
 
+@pytest.mark.slow
 def test_a_page_gives_its_bytes_unless_the_index_does() -> None:
     methods = optimizers.read_methods()
     pages = {method.name: "\n".join(optimizers.render_page(method)) for method in methods}
@@ -97,6 +102,7 @@ def test_a_shared_setting_names_the_choices_that_have_it():
     assert choices == ["all but schedule_free_adamw, schedule_free_sgd", "schedule_free_adamw, schedule_free_sgd"]
 
 
+@pytest.mark.slow
 def test_the_api_begins_with_the_main_types_and_explains_all_their_fields():
     sections = [section.split("`", 1) for section in "\n".join(api.render_page()).split("\n### `")[1:]]
     assert [name for name, _ in sections].count("Window") == 1
@@ -106,6 +112,7 @@ def test_the_api_begins_with_the_main_types_and_explains_all_their_fields():
         assert explained == [field for field in getattr(rules, name)._fields if field not in internal]
 
 
+@pytest.mark.slow
 def test_the_api_names_every_module_and_public_function_but_no_internal_member():
     page = "\n".join(api.render_page()) + "\n"
     for module, names in api.MODULES.items():
@@ -115,6 +122,7 @@ def test_the_api_names_every_module_and_public_function_but_no_internal_member()
     assert "- `predict_proba(samples)`" in page
 
 
+@pytest.mark.slow
 def test_signatures_are_those_of_the_source():
     signatures = re.findall(r"```python\n(def .*?)\n```", "\n".join(api.render_page()), re.DOTALL)
     shown = [ast.parse(f"{signature}: ...").body[0] for signature in signatures]

@@ -13,6 +13,7 @@ from scripts.tools.plain_training import Hyperparameters
 from tests.search.tuning.made_up import TIME, search
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_synchronous", [False, True])
 def test_rounds_of_one_step_are_nesterovs_method_or_gradient_descent(is_synchronous):
     samples = np.random.default_rng(0).normal(size=(8, 3)).astype(np.float32), np.arange(8) % 2
@@ -31,6 +32,7 @@ def test_rounds_of_one_step_are_nesterovs_method_or_gradient_descent(is_synchron
     np.testing.assert_allclose(np.vstack(jax.tree.leaves(state.center)), expected, atol=1e-5)
 
 
+@pytest.mark.slow
 def test_a_cached_curve_is_pruned_and_then_extended(tmp_path):
     problem = Problem("workers=8 local=adam model.hidden=[64]", 0.95, 4.0, 0.008)
     curves = Curves(problem, tmp_path / "curves.json")
@@ -40,6 +42,7 @@ def test_a_cached_curve_is_pruned_and_then_extended(tmp_path):
     assert extended[:3] == Curves(problem, tmp_path / "curves.json").score(chosen, 99, "wan")[:3]
 
 
+@pytest.mark.slow
 def test_copies_on_a_quadratic_are_seldom_behind_and_a_collapsing_one_is_never_level():
     _, problem = next(finals.list_problems())
     copies = list(finals.search_copies(problem, trials=30, count=3))

@@ -68,6 +68,7 @@ def test_the_mean_of_all_seeds_decides(published, values, verdict):
     assert Comparison(REPRODUCTIONS["fedavg_rounds"], Cell("", (), (result,)), result, values).verdict == verdict
 
 
+@pytest.mark.slow
 def test_the_page_follows_from_the_committed_summaries():
     pytest.importorskip("torch")
     store = Store(PLAN, RESULTS / "runs")
@@ -76,6 +77,7 @@ def test_the_page_follows_from_the_committed_summaries():
     assert (RESULTS / PAGE).read_text("utf-8") == render_page(store), "run `python -m scripts.reproduce --only`"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "cells"), [("relaysgd", (0, 1, 3, 4, 6)), ("powersgd", (0, 1, 2))])
 def test_deterministic_results_are_reproduced(tmp_path, name, cells):
     pytest.importorskip("torch")

@@ -21,6 +21,7 @@ RESULTS = Path(__file__).parents[2] / "results" / "published" / "thesis"
 REPRODUCED, NOT_REPRODUCED, CONTRADICTED, INCONCLUSIVE, NOT_TESTED = Verdict
 
 
+@pytest.mark.slow
 def test_the_cluster_has_the_published_times_and_staleness():
     cluster = fit.cluster()
     errors = fit.times(cluster).relative_error
@@ -32,6 +33,7 @@ def test_the_cluster_has_the_published_times_and_staleness():
     assert staleness.largest > 40  # twice the mean; the page says that the published tail is longer
 
 
+@pytest.mark.slow
 def test_the_page_follows_from_the_committed_summaries():
     store = Store(PLAN, RESULTS / "runs")
     lines = sum(len(path.read_text(encoding="utf-8").splitlines()) for path in (RESULTS / "runs").iterdir())
@@ -43,6 +45,7 @@ def test_the_page_follows_from_the_committed_summaries():
     assert f"There are {lines} runs" in page
 
 
+@pytest.mark.slow
 def test_runs_with_a_summary_are_not_repeated_without_their_folders(tmp_path):
     plan = [run for run in PLAN if run.study == "direction"][:2]
     assert SUITE.make(plan[:1], Store(plan, tmp_path / "kept"), tmp_path / "first", 1) == []
@@ -79,6 +82,7 @@ def test_no_claim_holds_partly(met, verdict):
     assert Claim("D", "", "", [Check("", "", each) for each in met]).verdict is verdict
 
 
+@pytest.mark.slow
 def test_the_published_table_gets_the_verdicts_that_its_numbers_imply(tmp_path):
     cells = table.cells(Store([], tmp_path))
     assert {claim.verdict for claim in claims_table.judge(cells)} == {NOT_TESTED, CONTRADICTED}
@@ -100,6 +104,7 @@ def test_commit_intervals_do_not_count_from_the_pull():
     assert fit.intervals(cluster, Workload(3, 1, np.full(3, 2))) == [0, 1, 2, 2, 2, 2]
 
 
+@pytest.mark.slow
 def test_a_claim_about_a_remedy_needs_the_failure(tmp_path):
     """Downpour trains with 20 workers, and AGN's loss has no peak."""
     plan = [run for run in PLAN if run.study in ("downpour", "dynsgd", "spike")]

@@ -64,6 +64,7 @@ def describe_output(folder):
     return statuses, names, lines, sum((run / "commands.json").exists() for run in runs)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS.values(), ids=COMMANDS)
 def test_an_outage_at_every_kind_of_write_changes_nothing(tmp_path, monkeypatch, capsys, command):
     calm, struck = tmp_path / "calm", tmp_path / "struck"
@@ -90,6 +91,7 @@ def test_an_outage_at_every_kind_of_write_changes_nothing(tmp_path, monkeypatch,
     assert capsys.readouterr().out.splitlines()[-1].replace("struck", "calm") == answer[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("moment", ["summary.json", "model.npz"])
 @pytest.mark.parametrize("command", [COMMANDS["sweep"], SEARCH], ids=["sweep", "tuning"])
 def test_a_lasting_outage_stops_the_command_once_and_the_same_one_continues(tmp_path, capsys, command, moment):

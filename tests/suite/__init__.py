@@ -1,4 +1,4 @@
-"""The pytest plugins that select, schedule and measure tests, and the tests of these plugins."""
+"""The pytest plugins that select and schedule tests, and the tests of these plugins."""
 
 import os
 from pathlib import Path

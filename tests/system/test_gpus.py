@@ -10,13 +10,13 @@ from distopt.runner import placement
 from distopt.system import gpus, process
 from distopt.system.gpus import Gpu, build_trial_environment
 from scripts.tools.processes import LIMIT_S
-from tests.marks import repetition
 from tests.stand_in_gpus import StandIns, pretend_gpus
 
 FOUR = [Gpu(name) for name in ("7", "5", "GPU-a", "1")]
 SHORT = "launcher=sim model=logistic workers=1 optimizer=sequential steps=4 evaluate.points=1"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("chosen", "names"), [(None, ["0", "1"]), ("GPU-2a, MIG-x", ["GPU-2a", "MIG-x"])])
 def test_the_gpus_are_those_that_jax_finds_in_a_child_process(tmp_path, monkeypatch, chosen, names):
     StandIns(tmp_path, 2, mebibytes=1000).install(monkeypatch)
@@ -26,6 +26,7 @@ def test_the_gpus_are_those_that_jax_finds_in_a_child_process(tmp_path, monkeypa
     assert (gpus.explain_unusable(), gpus.ask.cache_info().misses) == (None, 1)
 
 
+@pytest.mark.slow
 def test_the_error_of_a_plugin_reaches_the_user(tmp_path, monkeypatch):
     StandIns(tmp_path, 2).install(monkeypatch)
     monkeypatch.setenv("STAND_IN_ERROR", "Outdated cuDNN")
@@ -119,13 +120,14 @@ def start(folder, machine, *arguments):
     return started.pid, output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     [
         f"tune {SHORT} trials=1 seeds=1 final_seeds=2",
-        repetition(f"tune {SHORT} trials=2 seeds=1 final_seeds=1 searches=2"),
-        repetition(f"run -m {SHORT} batch_size=4,8"),
-        repetition("advise model=logistic workers=2 steps=40 optimizer=adag,diloco target=0.2 trials=1 final_seeds=1"),
+        f"tune {SHORT} trials=2 seeds=1 final_seeds=1 searches=2",
+        f"run -m {SHORT} batch_size=4,8",
+        "advise model=logistic workers=2 steps=40 optimizer=adag,diloco target=0.2 trials=1 final_seeds=1",
     ],
 )
 def test_trials_take_one_gpu_each_and_their_driver_none(tmp_path, command):
@@ -137,16 +139,16 @@ def test_trials_take_one_gpu_each_and_their_driver_none(tmp_path, command):
     assert "2 of 2 GPUs, in 2 processes" in output
 
 
-@pytest.mark.parametrize(
-    "command", [f"run {SHORT}", repetition(f"run -m {SHORT} batch_size=4,8"), repetition(f"tune {SHORT} trials=1")]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("command", [f"run {SHORT}", f"run -m {SHORT} batch_size=4,8", f"tune {SHORT} trials=1"])
 def test_with_one_gpu_the_command_trains_on_it(tmp_path, command):
     machine = StandIns(tmp_path, 1)
     driver, _ = start(tmp_path, machine, "-m", "distopt", *command.split())
     assert machine.list_openings() == [(driver, "all")]
 
 
-@pytest.mark.parametrize(("accelerator", "openings"), [("a100", 0), repetition("here", 1)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("accelerator", "openings"), [("a100", 0), ("here", 1)])
 def test_a_prediction_opens_a_gpu_only_to_time_it(tmp_path, accelerator, openings):
     machine = StandIns(tmp_path, 1)
     start(tmp_path, machine, "-m", "distopt", "predict", "model=cnn", f"cluster.step.accelerator={accelerator}")
@@ -180,6 +182,7 @@ assert distopt.run("{SHORT}").finished
 """
 
 
+@pytest.mark.slow
 def test_a_program_that_drives_ray_gets_the_gpu_only_afterwards(tmp_path):
     machine = StandIns(tmp_path, 1)
     driver, _ = start(tmp_path, machine, "-c", PROGRAM)

@@ -26,6 +26,7 @@ def _penalized():
     return task, (np.arange(12, dtype=np.float32).reshape(4, 3) / 9, np.array([0, 1, 1, 0]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", [_weighted_text, _penalized])
 def test_micro_batches_give_the_loss_the_sums_and_the_gradient_of_the_batch(case):
     (task, batch), key = case(), jax.random.key(0)
@@ -38,6 +39,7 @@ def built(*words):
     return build(validate(compose([*SMALL, *words])))
 
 
+@pytest.mark.slow
 def test_a_step_holds_the_activations_of_one_micro_batch():
     words = "model=gpt", "model.layers=1", "dataset=pydoc", "batch_size=32"
     assert step_bytes(built(*words, "micro_batch_size=2")) < step_bytes(built(*words)) / 5

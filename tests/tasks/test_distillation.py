@@ -31,6 +31,7 @@ def logits() -> tuple[np.ndarray, np.ndarray, np.ndarray]:
     return RNG.normal(size=(3, 7, 5)), RNG.normal(size=(7, 5)), RNG.integers(5, size=7)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("temperature", "share"), [(4, 0.5), (1, 1.0), (2.5, 0.0)])
 def test_a_share_of_the_divergence_from_the_mean_probabilities_is_minimized(temperature: float, share: float) -> None:
     z, f, y = logits()
@@ -43,6 +44,7 @@ def test_a_share_of_the_divergence_from_the_mean_probabilities_is_minimized(temp
     assert float(total) == pytest.approx(share * temperature**2 * soft + (1 - share) * hard, rel=1e-4)
 
 
+@pytest.mark.slow
 def test_numbers_are_between_those_of_the_teachers_and_the_labels() -> None:
     z, f, y = RNG.normal(size=(3, 9, 1)), RNG.normal(size=(9, 1)), RNG.normal(size=9)
     task, taught = student("numbers", share=0.3), LESSONS["numbers"].teach(jnp.array(z), 4)
@@ -56,6 +58,7 @@ def test_numbers_are_between_those_of_the_teachers_and_the_labels() -> None:
     assert list(found) == [metric.name for metric in numbers.METRICS]
 
 
+@pytest.mark.slow
 def test_gradients_keep_their_size_when_the_temperature_rises() -> None:
     """In the limit they are (f − z) / C for logits of mean 0: equation 4 of the paper, times T²."""
     z, f, _ = logits()

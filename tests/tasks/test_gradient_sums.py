@@ -88,6 +88,7 @@ def differentiate(loss, widen):
     return gradient
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", LOOPS)
 def test_each_use_counts(name):
     exactly = {"xla_allow_excess_precision": False}  # else XLA may skip roundings that a GPU's kernels make
@@ -103,6 +104,7 @@ def recur(weight, xs):
     return jnp.sum(jax.lax.scan(jax.checkpoint(step), xs[0], xs)[1].astype(jnp.float32) * xs)
 
 
+@pytest.mark.slow
 def test_a_recurrence_keeps_its_gradient_under_vmap():
     weights, xs = np.random.default_rng(0).normal(0, 0.3, (2, 3, 8, 8)).astype(np.float32)
     found = jax.vmap(differentiate(recur, widen_all_sums))(weights, xs.astype(jnp.bfloat16))

@@ -30,6 +30,7 @@ def scored(spread: float, shift: float) -> tuple[np.ndarray, np.ndarray]:
     return z, (z + spread * RNG.normal(size=z.shape) > limits).astype(np.int8)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("spread", "shift"), [(1.0, 0.0), (3.0, -4.0), (0.2, 0.0)])
 def test_metrics_are_those_of_scikit_learn(spread: float, shift: float) -> None:
     """The area is exact but for pairs within one bin."""
@@ -51,6 +52,7 @@ def test_metrics_are_those_of_scikit_learn(spread: float, shift: float) -> None:
         assert float(value) == pytest.approx(float(told[name]), rel=1e-5)
 
 
+@pytest.mark.slow
 def test_labels_without_pairs_have_no_area() -> None:
     z, y = jnp.array([[1.0, 2.0], [-1.0, 3.0]]), jnp.array([[1, 1], [0, 1]])
     assert float(labels.finish(measure(z, (None, y)), np)["auc"]) == 1
@@ -59,6 +61,7 @@ def test_labels_without_pairs_have_no_area() -> None:
     assert (float(none["f1"]), float(none["accuracy"])) == (0, 1)
 
 
+@pytest.mark.slow
 def test_members_have_metrics_of_their_own_and_a_mean_probability() -> None:
     z, y = scored(2.0, 0.0)
     members = jnp.array(np.stack([z, -z]))
@@ -129,6 +132,7 @@ def test_settings_that_do_not_go_together() -> None:
         distopt.run([*data, "dataset.kind=labels", "dataset.features=[b,c]"])
 
 
+@pytest.mark.slow
 def test_progress_and_evaluation_have_sums_of_one_shape(tmp_path: Path) -> None:
     data = load("csv", file=save(FRAME, tmp_path / "t.csv"), label=["a", "b", "c"], kind="labels")
     it = experiment("agn", model={"name": "logistic"}, data=data)

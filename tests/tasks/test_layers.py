@@ -91,6 +91,7 @@ def test_factors_of_a_weight_are_layers_and_its_gain_is_a_vector():
     assert normed == {"v": OUTPUTS_FIRST, "g": ("other", (), (), (0, 1))}
 
 
+@pytest.mark.slow
 def test_attention_and_recurrence_of_flax():
     class Net(nn.Module):
         @nn.compact
@@ -109,6 +110,7 @@ def build_with(overrides):
     return build(validate(compose(f"launcher=sim {overrides}")))
 
 
+@pytest.mark.slow
 def test_a_driver_on_a_cpu_and_a_worker_on_a_gpu_read_one_layout(monkeypatch):
     experiment = build_with("model=resnet local=muon")
     monkeypatch.setattr(jax, "default_backend", lambda: "gpu")
@@ -118,6 +120,7 @@ def test_a_driver_on_a_cpu_and_a_worker_on_a_gpu_read_one_layout(monkeypatch):
     )
 
 
+@pytest.mark.slow
 def test_sparse_features_have_layers_and_a_run_says_what_muon_takes():
     assert describe_muon(build_with("model=wide_deep dataset=zipf local=muon")) == [
         "local=muon: Muon takes Dense_0/kernel, Dense_1/kernel; AdamW takes all vectors, wide/kernel (head), "
@@ -127,6 +130,7 @@ def test_sparse_features_have_layers_and_a_run_says_what_muon_takes():
         build_with("model=logistic dataset=zipf local=muon")
 
 
+@pytest.mark.slow
 def test_stacked_layers_are_treated_as_separate_ones():
     tasks = [gpt(shape=(4,), classes=9, width=8, layers=2, heads=1, pipeline=stacked) for stacked in (False, True)]
     rng = np.random.default_rng(0)
@@ -180,6 +184,7 @@ def outer(parameter_layout):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("choice", ["local=./mine.py:inner schedule=cosine", "optimizer=./mine.py:outer"])
 def test_the_rules_of_a_user_read_the_layout(tmp_path, monkeypatch, choice):
     monkeypatch.chdir(tmp_path)

@@ -14,7 +14,6 @@ from distopt.errors import ConfigError
 from distopt.training import building
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import shapes
-from tests.marks import repetition
 
 
 def built(precision: str, *overrides: str) -> Experiment:
@@ -33,14 +32,15 @@ def kinds(tree: Any) -> set[str]:
     return {str(leaf.dtype) for leaf in jax.tree.leaves(tree)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "overrides",
     [
         ["model.norm=batch"],
-        repetition(["model=resnet", "model.norm=batch"]),
-        repetition(["model=cnn"]),
-        repetition(["model=logistic"]),
-        repetition(["model=gpt", "dataset=pydoc", "dataset.context=32"]),
+        ["model=resnet", "model.norm=batch"],
+        ["model=cnn"],
+        ["model=logistic"],
+        ["model=gpt", "dataset=pydoc", "dataset.context=32"],
     ],
 )
 def test_what_is_kept_or_sent_is_float32_and_the_loss_is_close(overrides: list[str]) -> None:
@@ -65,6 +65,7 @@ def test_products_are_of_bfloat16() -> None:
     assert traced.out_avals[0].dtype == jnp.float32
 
 
+@pytest.mark.slow
 def test_a_run_learns_as_in_float32_and_its_replay_has_the_same_bits(tmp_path: Path) -> None:
     common = ["launcher=sim", "launcher.width=1", "workers=2", "epochs=8", "evaluate.points=1", f"output={tmp_path}"]
     rounded, whole = (distopt.run([*common, f"model.precision={each}"]) for each in ("bf16", "float32"))

@@ -43,6 +43,7 @@ def by_sorting(scores: np.ndarray, liked: np.ndarray, seen: np.ndarray) -> tuple
     return sum(gained) / sum(ideal), float(bool(gained))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("items", "most", "left_out"), [(40, 25, 10), (12, 4, 7), (7, 3, 0)], ids=str)
 def test_ranks_are_measured_as_by_sorting(items: int, most: int, left_out: int) -> None:
     """Half of the users have scores of four values alone, so that most are ties."""
@@ -65,6 +66,7 @@ def test_ranks_are_measured_as_by_sorting(items: int, most: int, left_out: int) 
     assert float(sums["loss"][1]) == len(losses)
 
 
+@pytest.mark.slow
 def test_the_best_scores_have_the_best_metrics() -> None:
     _, liked, _ = rows = batch(20, 30, 14, 8)
     scores = np.zeros((20, 31), np.float32)
@@ -74,6 +76,7 @@ def test_the_best_scores_have_the_best_metrics() -> None:
     assert float(sums["hit_at_10"][0]) == 20
 
 
+@pytest.mark.slow
 def test_negatives_are_items_that_the_user_lacks_all_alike() -> None:
     user, liked, seen = batch(4, 9, 4, 3)
     free = [set(range(9)) - set(liked[i].tolist()) - set(seen[i].tolist()) for i in range(4)]
@@ -87,6 +90,7 @@ def test_negatives_are_items_that_the_user_lacks_all_alike() -> None:
         np.testing.assert_allclose(shares, 1 / len(free[i]), atol=0.023)
 
 
+@pytest.mark.slow
 def test_evaluation_is_the_same_however_it_is_cut() -> None:
     rows = batch(20, 30, 6, 4)
     data = Dataset("some", rows, batch(11, 30, 9, 3), (20, 30), 1, kind="ranking")
@@ -109,6 +113,7 @@ def test_few_users_are_evaluated_at_once_where_there_are_many_items() -> None:
     assert many.at_once == 17
 
 
+@pytest.mark.slow
 def test_an_ensemble_ranks_by_the_mean_of_its_scores() -> None:
     scores, drawn = jnp.array([[[1.0, 2.0]], [[5.0, 0.0]]]), jnp.array([[[1]], [[1]]])
     mean, negatives = ranking.mean_scores((scores, drawn))
@@ -133,6 +138,7 @@ def of_all(data: Dataset, scores: Any) -> float:
     return float(total / users)
 
 
+@pytest.mark.slow
 def test_preferences_are_learnt_better_than_popularity_and_repeated(tmp_path: Path) -> None:
     settings = preferences(tmp_path / "t.csv")
     rules = ["optimizer=downpour", "optimizer.window=1", "workers=2", "local=adam", "local.learning_rate=0.02"]

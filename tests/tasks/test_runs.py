@@ -9,8 +9,9 @@ import pytest
 import distopt
 from distopt.runs.results import Run
 from tests.launchers.records import center
-from tests.marks import repetition
 from tests.tasks.problems import RNG, D, Make, W, X, numbers, one_label, ratings, several_labels, svmlight
+
+pytestmark = pytest.mark.slow
 
 
 def classes(folder: Path) -> list[str]:
@@ -38,18 +39,18 @@ def trained(folder: Path, data: list[str], *more: str) -> Run:
 @pytest.mark.parametrize(
     ("make", "optimizer"),
     [
-        repetition(classes, "downpour"),
-        repetition(classes, "synchronous"),
-        repetition(numbers, "downpour"),
+        (classes, "downpour"),
+        (classes, "synchronous"),
+        (numbers, "downpour"),
         (numbers, "synchronous"),
         (several_labels, "downpour"),
-        repetition(several_labels, "synchronous"),
-        repetition(one_label, "downpour"),
-        repetition(one_label, "easgd"),
-        repetition(ratings, "downpour"),
+        (several_labels, "synchronous"),
+        (one_label, "downpour"),
+        (one_label, "easgd"),
+        (ratings, "downpour"),
         (ratings, "synchronous"),
-        repetition(ranking, "downpour"),
-        repetition(ranking, "synchronous"),
+        (ranking, "downpour"),
+        (ranking, "synchronous"),
     ],
 )
 def test_what_is_measured_gets_better(tmp_path: Path, make: Make, optimizer: str) -> None:

@@ -29,6 +29,7 @@ def log_softmax(logits: np.ndarray) -> np.ndarray:
     return shifted - np.log(np.exp(shifted).sum(axis=-1, keepdims=True))
 
 
+@pytest.mark.slow
 def test_classes_are_measured_as_by_numpy() -> None:
     logits, y = RNG.normal(size=(7, 5)), RNG.integers(5, size=7)
     sums = classes.measure(jnp.array(logits, jnp.float32), (None, jnp.array(y)))
@@ -37,6 +38,7 @@ def test_classes_are_measured_as_by_numpy() -> None:
     assert int(sums["accuracy"][0]) == (logits.argmax(axis=1) == y).sum()
 
 
+@pytest.mark.slow
 def test_tokens_are_measured_as_by_numpy() -> None:
     logits, blocks = RNG.normal(size=(3, 4, 9)), RNG.integers(9, size=(3, 5), dtype=np.uint8)
     sums = tokens.measure(jnp.array(logits, jnp.float32), (jnp.array(blocks),))
@@ -55,6 +57,7 @@ def test_a_diverging_run_has_an_infinite_perplexity_without_a_warning():
     assert (told["loss"], told["perplexity"]) == (1000, math.inf)
 
 
+@pytest.mark.slow
 def test_predictions_of_documents_count_by_their_weights() -> None:
     logits, blocks = RNG.normal(size=(3, 4, 9)), RNG.integers(9, size=(3, 5), dtype=np.uint8)
     weights = np.array([[1, 0, 1, 1], [1, 1, 1, 1], [0, 1, 0, 1]], np.uint8)
@@ -64,6 +67,7 @@ def test_predictions_of_documents_count_by_their_weights() -> None:
     assert float(sums["loss"][1]) == 9
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("at_once", [1, 4, 10])
 def test_evaluation_of_documents_is_the_same_however_it_is_cut(at_once: int) -> None:
     """The short last chunk, and chunks in which little counts, have the weight of what counts in them."""
@@ -91,6 +95,7 @@ def test_evaluation_of_documents_is_the_same_however_it_is_cut(at_once: int) -> 
         assert row["bits_per_byte"] == pytest.approx(nll / math.log(2), rel=1e-5)
 
 
+@pytest.mark.slow
 def test_numbers_are_measured_as_by_numpy() -> None:
     f, y = RNG.normal(size=(9, 1)), RNG.normal(2, 3, size=9)
     sums = numbers.measure(jnp.array(f, jnp.float32), (None, jnp.array(y, jnp.float32)))
@@ -104,6 +109,7 @@ def test_numbers_are_measured_as_by_numpy() -> None:
     assert np.isnan(numbers.finish({name: tuple(map(np.float64, each)) for name, each in same.items()}, np)["r2"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("at_once", [1, 4, 7, 100])
 def test_evaluation_is_the_same_however_it_is_cut(at_once: int) -> None:
     """A mean of the chunks' means would count the samples of a short last chunk more than others."""
@@ -136,6 +142,7 @@ def test_a_goal_is_reached_from_its_own_side(better: Any, value: float, ends: bo
     assert (stop and stop.reason) == (f"stop.target=0.6 reached: validation score {value:.2f}" if ends else None)
 
 
+@pytest.mark.slow
 def test_an_ensemble_of_texts_has_the_mean_of_probabilities() -> None:
     logits = jnp.array(RNG.normal(size=(3, 2, 4, 9)), jnp.float32)  # of three members
     combined = dict(tokens.COMBINE)[""](logits)
@@ -143,6 +150,7 @@ def test_an_ensemble_of_texts_has_the_mean_of_probabilities() -> None:
     np.testing.assert_allclose(jax.nn.softmax(combined), expected, rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_objective_and_penalty_are_minimized_and_the_loss_is_measured() -> None:
     def measure(outputs: Any, batch: Any) -> Any:
         return {"loss": (outputs, jnp.float32(2)), "goal": (3 * outputs, jnp.float32(2)), "rest": (outputs, outputs)}
@@ -162,6 +170,7 @@ def test_objective_and_penalty_are_minimized_and_the_loss_is_measured() -> None:
     assert "goal" not in row
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["classes", "tokens", "documents"])
 def test_smoothed_labels_are_minimized_and_measured_as_before(kind: str) -> None:
     if kind == "classes":
@@ -190,6 +199,7 @@ def constant(params: Any, state: Any, batch: Any, key: Any) -> tuple[Any, Any]:
     return jnp.broadcast_to(params["logits"], (*batch[0][:, 1:].shape, *params["logits"].shape)), state
 
 
+@pytest.mark.slow
 def test_a_model_that_knows_one_letter_writes_it() -> None:
     params = {"logits": jnp.zeros(256).at[ord("x")].set(50.0)}
     assert tokens.write(constant, 8, params, {}, jax.random.key(0)) == "x" * tokens.WRITTEN

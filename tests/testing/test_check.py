@@ -23,6 +23,8 @@ from distopt.rules import BARRIER, DistributedOptimizer, ServerRule, Synchrony, 
 from distopt.testing import check
 from distopt.testing.rules import many
 
+pytestmark = pytest.mark.slow
+
 GOOD = downpour()
 
 

@@ -63,6 +63,7 @@ def test_a_name_that_is_no_topology() -> None:
         build({"name": "circle"}, 4, 0)
 
 
+@pytest.mark.slow
 def test_an_optimizer_with_a_server_has_no_topology() -> None:
     with pytest.raises(ConfigError) as caught:
         validate(compose(["optimizer=adag", "topology=torus"]))
@@ -80,6 +81,7 @@ def test_runs_that_lack_the_setting_are_the_same_as_runs_without_a_topology() ->
     assert len({mark(each) for mark in (fingerprint, workload) for each in (plain, ring, torus)}) == 6
 
 
+@pytest.mark.slow
 def test_an_optimizer_without_a_server_has_one() -> None:
     with pytest.raises(ConfigError) as caught:
         validate(compose(["optimizer=dpsgd", "topology=none"]))
@@ -96,6 +98,7 @@ defaults:
 """
 
 
+@pytest.mark.slow
 def test_an_optimizer_chooses_its_topology_and_whoever_starts_the_run_another_one(tmp_path: Path) -> None:
     (tmp_path / "experiment").mkdir()
     (tmp_path / "experiment" / "mine.yaml").write_text(EXPERIMENT)

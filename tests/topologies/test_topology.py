@@ -255,5 +255,6 @@ def test_a_thousand_workers() -> None:
         assert topology.links(7) is links
 
 
+@pytest.mark.slow
 def test_no_more_workers_than_weights_have_room_for() -> None:
     assert made("ring", MOST).width == 3

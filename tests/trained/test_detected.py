@@ -1,8 +1,12 @@
 """A stored run reads its table as it did then, whatever a later release detects."""
 
+import pytest
+
 import distopt
 from distopt.cli import main
 from distopt.datasets.tabular import dialect
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_replay_keeps_the_separator_of_the_run(tmp_path, monkeypatch):

@@ -94,6 +94,7 @@ def load_features(*overrides):
     return loaded(config.validate(config.compose(overrides))).train[0]
 
 
+@pytest.mark.slow
 def test_a_run_of_an_earlier_release_keeps_its_scales(stored):
     features = load_own_features(stored)
     np.testing.assert_allclose(features.std(axis=0), [1] * 8 + [0], atol=1e-5)
@@ -104,6 +105,7 @@ def test_a_run_of_an_earlier_release_keeps_its_scales(stored):
     np.testing.assert_allclose(preprocessing.of_export(stored.export()).std[2], np.std(np.arange(ROWS) == 3))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_preprocessing", [True, False])
 @pytest.mark.parametrize("setting", ["init_from", "teacher"])
 def test_a_new_run_gets_the_scales_of_the_model_that_it_builds_on(stored, files, setting, has_preprocessing, tmp_path):
@@ -113,6 +115,7 @@ def test_a_new_run_gets_the_scales_of_the_model_that_it_builds_on(stored, files,
     np.testing.assert_allclose(load_features(*files, f"{setting}={folder}"), load_own_features(stored), atol=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_preprocessing", [True, False])
 def test_a_resumed_run_goes_on_with_its_own_scales(stored, has_preprocessing, tmp_path):
     folder = shutil.copytree(stored.folder, tmp_path / "run")
@@ -126,6 +129,7 @@ def test_a_resumed_run_goes_on_with_its_own_scales(stored, has_preprocessing, tm
     np.testing.assert_allclose(preprocessing.of_run(folder).std, preprocessing.of_run(stored.folder).std, rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_a_student_trains_with_a_teacher_of_an_earlier_release(stored, files, tmp_path):
     student = distopt.run([*SMALL, *files, f"teacher={stored.folder}", f"output={tmp_path}"])
     np.testing.assert_array_equal(preprocessing.of_run(student.folder).std, preprocessing.of_run(stored.folder).std)

@@ -12,7 +12,8 @@ from sklearn.datasets import dump_svmlight_file, load_digits
 import distopt
 from distopt.datasets.held_out import stratified
 from distopt.errors import DataError, ResultsError
-from tests.marks import repetition
+
+pytestmark = pytest.mark.slow
 
 SMALL = "launcher=sim workers=2 epochs=4 evaluate.points=1 local.learning_rate=0.02 model.hidden=[16]"
 DIGITS = load_digits()
@@ -68,7 +69,7 @@ def test_a_model_with_batch_norm_comes_back_with_its_accuracy(normalized):
     [
         "model.norm=batch model.statistics=average",
         "model.norm=batch optimizer=ensemble",
-        repetition("model.norm=batch optimizer=dpsgd workers=3"),
+        "model.norm=batch optimizer=dpsgd workers=3",
         "dataset.whiten=0.1 model.dropout=0.3",
     ],
 )
@@ -165,7 +166,7 @@ def test_a_language_model_continues_texts_of_any_length(tmp_path):
         run.predict("")
 
 
-@pytest.mark.parametrize("kind", ["ratings", repetition("ranking")])
+@pytest.mark.parametrize("kind", ["ratings", "ranking"])
 def test_users_and_items_keep_their_identifiers(tmp_path, kind):
     rng = np.random.default_rng(0)
     pairs = [(100 + user, f"film {item}") for user in range(30) for item in range(12) if rng.random() < 1 - item / 14]

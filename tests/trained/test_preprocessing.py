@@ -12,7 +12,6 @@ from distopt import config, datasets
 from distopt.datasets.encoding import Source
 from distopt.errors import ConfigError, DataError
 from distopt.training.plan.loading import loaded, require_preprocessing
-from tests.marks import repetition
 
 SMALL = ["launcher=sim", "workers=1", "steps=40", "batch_size=8", "evaluate.points=1", "local.learning_rate=0.05"]
 GAPS = ["dataset.na_values=[-999]", "dataset.keep_default_na=false"]
@@ -61,7 +60,8 @@ def first(tmp_path_factory):
     return distopt.run([*SMALL, "model=logistic", *GAPS, *files(table, folder / "t.csv"), f"output={folder}"]), table
 
 
-@pytest.mark.parametrize("seed", [1, 2, *map(repetition, range(3, 9))])
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(1, 9))
 def test_predictions_on_the_own_file_give_the_score_in_any_order_and_row_by_row(seed):
     table, regression = untidy(rng := np.random.default_rng(seed)), seed % 2
     table = table.assign(label=rng.integers(100, 900, len(table))) if regression else table
@@ -79,6 +79,7 @@ def test_predictions_on_the_own_file_give_the_score_in_any_order_and_row_by_row(
         assert np.mean([losses(shuffled(form.iloc[[i]], rng)) for i in range(len(form))]) == score
 
 
+@pytest.mark.slow
 def test_predict_warns_of_unseen_categories(first):
     run, table = first
     with pytest.warns(UserWarning, match="paid has y in 60 of 60 rows") as caught:
@@ -86,6 +87,7 @@ def test_predict_warns_of_unseen_categories(first):
     assert caught[0].filename == __file__
 
 
+@pytest.mark.slow
 def test_a_run_that_stored_no_missing_values_takes_those_of_its_settings(first):
     run, table = first
     with np.load(file := Path(shutil.copytree(run.folder, "old"), "preprocessing.npz")) as stored:
@@ -94,6 +96,7 @@ def test_a_run_that_stored_no_missing_values_takes_those_of_its_settings(first):
     np.testing.assert_array_equal(distopt.load("old").predict_proba(table), run.predict_proba(table))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("source", ["folder", "export", "unstored"])
 def test_init_from_encodes_part_of_a_table_as_the_whole_was(first, source):
     run, table = first
@@ -107,6 +110,7 @@ def test_init_from_encodes_part_of_a_table_as_the_whole_was(first, source):
     assert found.classes == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "words", "told"),
     [
@@ -125,12 +129,14 @@ def test_data_that_the_weights_cannot_take_are_refused(first, change, words, tol
     np.testing.assert_equal(refitted.train, data_of(*words).train)
 
 
+@pytest.mark.slow
 def test_transfer_to_other_classes_warns(first):
     run, table = first
     found = data_of(*files(table.assign(label="very " + table.label)), f"init_from={run.folder}")
     assert "none of its classes" in found.warnings[-1]
 
 
+@pytest.mark.slow
 def test_a_student_gets_the_preprocessing_that_its_teacher_inherited(first):
     words = files(first[1][:40])
     teacher = distopt.run([*SMALL, "model=logistic", *words, f"init_from={first[0].folder}"])
@@ -148,6 +154,7 @@ def inherited(name, before, after, later=None, **settings):
     return old, datasets.load(settings, source=Source("init_from=a", old.encoding))
 
 
+@pytest.mark.slow
 def test_targets_keep_their_unit_and_labels_their_order():
     old, new = inherited("csv", "a,label\n1,10\n2,30\n4,90\n", "a,label\n1,10\n2,30\n", kind="numbers")
     np.testing.assert_allclose(new.train[1], old.train[1][:2], rtol=1e-6)
@@ -170,6 +177,7 @@ def test_sparse_features_keep_their_indices():
         inherited("svmlight", "0 1:1\n1 2:1\n", "0 0:1\n1 2:1\n")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["ratings", "ranking"])
 def test_users_and_items_are_matched_by_name(kind):
     rng = np.random.default_rng(0)

@@ -82,6 +82,7 @@ def assert_same_features(data, metadata, rows, expected):
     np.testing.assert_allclose(run_exported_lines(metadata, rows), expected, rtol=1e-5, atol=1e-6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("standardize", [False, True])
 @pytest.mark.parametrize("dialect", DIALECTS)
 def test_all_four_agree_on_every_spelling(dialect, standardize, tmp_path):
@@ -110,6 +111,7 @@ def test_all_four_agree_on_every_spelling(dialect, standardize, tmp_path):
         assert_same_features(data, metadata, rows, features)
 
 
+@pytest.mark.slow
 def test_a_row_has_the_same_features_alone_and_with_another_decimal_sign(tmp_path):
     """Alone, pandas reads the category 007 as 7, True as a truth value, and an empty text as a float."""
     table = make_table()
@@ -157,6 +159,7 @@ def export_source(data):
     return metadata, Source("init_from=model.safetensors", preprocessing.of_export(Path("model.safetensors")))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("on_disk", [(), ("file",), ("validation_file",), ("file", "validation_file")], ids=str)
 @pytest.mark.parametrize("thousands", ".,")
 def test_a_later_file_inherits_what_it_does_not_prove(thousands, on_disk):
@@ -180,6 +183,7 @@ def test_a_later_file_inherits_what_it_does_not_prove(thousands, on_disk):
         assert_same_features(data, metadata, rows, expected[row : row + 1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("on_disk", [(), ("file",)], ids=str)
 def test_shards_and_records_inherit_from_the_first_file(on_disk):
     table = make_customers(".")
@@ -191,6 +195,7 @@ def test_shards_and_records_inherit_from_the_first_file(on_disk):
     np.testing.assert_array_equal([data.train[0][60:], data.validation[0][:]], [data.train[0][:6]] * 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("on_disk", [(), ("file",)], ids=str)
 def test_what_a_later_file_proves_or_a_setting_says_holds(on_disk):
     settings = {"name": "csv", "standardize": False, "validation_fraction": 0.5}
@@ -219,6 +224,7 @@ def test_a_table_that_is_not_cleaned_passes_on_its_decimal_sign():
     assert_same_features(data, metadata, rows, data.train[0])
 
 
+@pytest.mark.slow
 def test_a_later_file_of_words_has_a_header_only_if_the_first_has():
     table = pd.DataFrame({"colour": ["rare", *["red", "blue"] * 20], "shape": ["oval", *["flat"] * 20, *["tall"] * 20]})
     table = table.assign(edible=np.resize(["yes", "no"], 41))
@@ -230,6 +236,7 @@ def test_a_later_file_of_words_has_a_header_only_if_the_first_has():
             np.testing.assert_array_equal(data.validation[0], data.train[0][40 : 40 + rows])
 
 
+@pytest.mark.slow
 def test_every_spelling_of_a_category_counts_beside_the_others():
     table = pd.DataFrame({"code": ["7", "A", "B"] * 4, "label": ["a", "b"] * 6})
     later = table[:4].assign(code=["7", "007", "7.0", "A"])
@@ -246,6 +253,7 @@ def test_categories_that_arrive_as_numbers_warn():
         inputs.dense({"income": 1, "version": 1.1, "town": "Lodz"}, data.encoding, data.shape)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("setting", ["init_from", "teacher"])
 def test_a_stored_run_passes_on_how_its_table_was_read(setting):
     save_table(make_customers(".")[:20], "all.csv", encoding="utf-8")
@@ -295,6 +303,7 @@ def test_all_paths_agree_on_image_files(mode):
             assert_same_pixels(data, metadata, images, expected)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["L", "I;16"])
 def test_later_images_get_the_size_and_the_channels_of_the_first(mode):
     write_photos("first", "RGB", (5, 4))
@@ -307,6 +316,7 @@ def test_later_images_get_the_size_and_the_channels_of_the_first(mode):
     assert datasets.load(settings | {"size": 3}, source=source).shape == (3, 3, 3)
 
 
+@pytest.mark.slow
 def test_a_run_that_stored_no_decoder_predicts_and_exports_with_its_shape():
     paths, _ = write_photos("photos", "RGB")
     run = distopt.run("dataset.file=photos dataset.size=4 model=logistic launcher=sim workers=1 steps=1 batch_size=2")

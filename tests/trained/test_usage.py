@@ -9,6 +9,8 @@ from sklearn.datasets import load_digits
 import distopt
 from tests.trained.exports import predictions
 
+pytestmark = pytest.mark.slow
+
 NET = """
 import flax.linen as nn
 

@@ -113,6 +113,7 @@ def test_weights_that_are_not_finite_are_refused(first, tmp_path):
         trained(tmp_path, f"init_from={tmp_path / 'a.safetensors'}")
 
 
+@pytest.mark.slow
 def test_a_member_of_an_ensemble_is_a_model(tmp_path):
     ensemble = trained(tmp_path, "optimizer=ensemble")
     with pytest.raises(ConfigError, match="an ensemble is no single model"):
@@ -122,6 +123,7 @@ def test_a_member_of_an_ensemble_is_a_model(tmp_path):
     assert best == pytest.approx(ensemble.evals["best_member_loss"].iloc[-1], rel=1e-5)
 
 
+@pytest.mark.slow
 def test_the_average_is_exported_with_statistics_of_its_own(tmp_path):
     run = trained(tmp_path, "evaluate.average=ema", "evaluate.decay=0.99")
     file = run.export(average=True)

@@ -25,6 +25,7 @@ def folding(fold: Any) -> DistributedOptimizer:
     return DistributedOptimizer(DELTA, additive(fold=lambda message: jax.tree.map(fold, message)), BARRIER)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["averaging", "diloco", "slowmo", "fedopt", "synchronous"])
 def test_means_can_be_added_up_whatever_the_server_makes_of_them(name: str) -> None:
     settings = {
@@ -35,6 +36,7 @@ def test_means_can_be_added_up_whatever_the_server_makes_of_them(name: str) -> N
     assert apart(experiment(name, workers=4, settings=settings.get(name))) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "fold",
     [
@@ -48,6 +50,7 @@ def test_folds_that_need_each_commit_cannot(fold: Any) -> None:
     assert "not their sum" in (why(folding(fold)) or "")
 
 
+@pytest.mark.slow
 def test_a_server_that_remembers_each_commit_cannot_be_left_out() -> None:
     def update(commits: Commits, state: State, center: Params) -> Update:
         del state

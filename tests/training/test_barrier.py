@@ -13,6 +13,8 @@ from distopt.optimizers.synchronous import synchronous
 from distopt.training.server.update import compile_fold, fold_lists, state_first
 from distopt.trees import ROW, norms
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("q", [1, 3])
 @pytest.mark.parametrize("size", [0, ROW - 1, ROW])

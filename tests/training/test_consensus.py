@@ -15,6 +15,7 @@ def test_after_a_lost_worker_all_survivors_count():
     assert measure_consensus({"x": np.array([[1.0], [5]])}, np.array([True, False, True])) == pytest.approx(2)
 
 
+@pytest.mark.slow
 def test_a_complete_graph_has_consensus_until_one_worker_is_left():
     own_steps = "epochs=1 stop.updates=null budget=per_worker"
     run = trained(built(f"optimizer=dpsgd topology=complete local=sgd {own_steps} evaluate.every=1"))

@@ -31,6 +31,7 @@ def test_each_kind(kind, samples, expected):
     assert SCORERS[kind](targets, targets, 3)["loss"] == pytest.approx(expected, rel=1e-4)
 
 
+@pytest.mark.slow
 def test_a_model_of_useless_features_ends_at_the_recorded_loss_of_the_evaluated_samples(tmp_path):
     np.savez(tmp_path / "data.npz", train_x=np.zeros((5000, 2), np.float32), train_y=CLASSES)
     overrides = "launcher=sim model=logistic optimizer=averaging local=sgd local.learning_rate=0.2 steps=400"

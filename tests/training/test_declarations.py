@@ -30,6 +30,7 @@ def built(words):
     return build(validate(compose(f"model=logistic {words}")))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", choices("optimizer"))
 def test_every_packaged_server_declares_both(name):
     rules = optimizers.build(from_yaml(name), local.build({"name": "adam", "learning_rate": 0.1}), workers=4)
@@ -43,6 +44,7 @@ def test_another_update_is_undeclared():
     assert (wrapped.mean_only, wrapped.elementwise, additive(optax.sgd(1.0)).elementwise) == (None, None, None)
 
 
+@pytest.mark.slow
 def test_an_undeclared_rule_is_probed_with_all_its_workers_and_warned_of():
     words = f"optimizer=averaging optimizer.name={__name__}:trimmed launcher.exchange=allreduce"
     assert "not their sum" in apart(built(f"{words} workers=4"))
@@ -51,6 +53,7 @@ def test_an_undeclared_rule_is_probed_with_all_its_workers_and_warned_of():
     assert "declare(mean_only=True)" in " ".join(warnings_of(few))
 
 
+@pytest.mark.slow
 def test_false_declarations_fail_the_contract():
     with pytest.raises(AssertionError, match="mean_only=True"):
         check(trimmed, declared=True)
@@ -59,6 +62,7 @@ def test_false_declarations_fail_the_contract():
         check_declarations(DistributedOptimizer(DELTA, clipped, BARRIER), 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["synchronous", "dcasgd", "iag", "dana", "omnivore", "ringleader"])
 def test_a_server_that_clips_cannot_be_sharded(name):
     made = built(f"optimizer={name} local=lion local.clip_norm=0.1")
@@ -66,6 +70,7 @@ def test_a_server_that_clips_cannot_be_sharded(name):
     assert "local.clip_norm" in inseparable(made)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words",
     [

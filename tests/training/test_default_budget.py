@@ -8,7 +8,6 @@ import distopt
 from distopt.config import combine, compose, validate
 from distopt.runs.unconverged import HEALTH, find_result_warnings
 from distopt.schema.choices import descriptions
-from tests.marks import mark_repetitions, repetition
 
 TASK = "launcher=sim launcher.width=1 model=logistic evaluate.points=2 workers=8"
 UNEQUAL = "cluster=heterogeneous dataset.partition=dirichlet"
@@ -21,10 +20,9 @@ def _in_empty_folder(tmp_path, monkeypatch, shipped_epochs):
     monkeypatch.chdir(tmp_path)
 
 
-@pytest.mark.parametrize("conditions", [repetition("", id="equal"), pytest.param(UNEQUAL, id="unequal")])
-@pytest.mark.parametrize(
-    "name", mark_repetitions(descriptions("optimizer"), ["adag", "adpsgd", "backup", "dpsgd", "halos", "synchronous"])
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("conditions", [pytest.param("", id="equal"), pytest.param(UNEQUAL, id="unequal")])
+@pytest.mark.parametrize("name", descriptions("optimizer"))
 def test_every_method_uses_its_budget_with_all_workers_and_needs_no_other_setting(name, conditions):
     run = distopt.run(f"{TASK} {conditions} optimizer={name} epochs={EPOCHS}")
     commits = run.commits
@@ -69,6 +67,7 @@ def test_a_limit_that_is_set_in_a_composed_configuration_replaces_the_epochs():
     assert validate(config)["epochs"] is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("epochs", "updates"), [("", 30), ("epochs=199", None)])
 def test_a_limit_replaces_the_default_epochs_of_a_finished_run(epochs, updates):
     first = distopt.run(f"{TASK} {epochs} optimizer=averaging batch_size=160 checkpoint.every=5")
@@ -80,9 +79,8 @@ def test_a_limit_replaces_the_default_epochs_of_a_finished_run(epochs, updates):
             distopt.run(f"resume={first.folder} stop.updates=30")
 
 
-@pytest.mark.parametrize(
-    "method", ["adag", "diloco", repetition("synchronous"), repetition("dpsgd"), repetition("halos")]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("method", ["adag", "diloco", "synchronous", "dpsgd", "halos"])
 def test_a_schedule_spans_a_limit_on_updates(method):
     run = distopt.run(f"{TASK} optimizer={method} stop.updates=80 schedule=cosine schedule.warmup=0 schedule.final=0")
     rates = run.commits["rate"] / run.commits["rate"].max()

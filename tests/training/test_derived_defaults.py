@@ -29,6 +29,7 @@ def read_weights(run):
     return np.concatenate([np.ravel(array) for _, array in sorted(run.params.items())])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [*FEDERATED, "fedbuff", "fedasync", "ca2fl"])
 def test_the_federated_family_shares_its_defaults(name):
     config, fedavg = configure(f"optimizer={name}"), configure("optimizer=fedavg")
@@ -36,6 +37,7 @@ def test_the_federated_family_shares_its_defaults(name):
     assert name not in FEDERATED or config["clients"] == fedavg["clients"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words", ["optimizer=fedprox optimizer.proximal=0", "optimizer=fednova optimizer.dynamic=false"]
 )
@@ -45,11 +47,13 @@ def test_a_method_without_its_addition_is_fedavg(train, words):
     np.testing.assert_allclose(read_weights(train(f"{shards} {words}")), expected, atol=1e-5)
 
 
+@pytest.mark.slow
 def test_fednova_takes_the_momentum_of_its_inner_optimizer(train):
     run = train("optimizer=fednova local=momentum local.momentum=0.7 local.on_pull=reset steps=10")
     assert run.config["optimizer"]["momentum"] == 0.7
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "remedy"),
     [
@@ -63,6 +67,7 @@ def test_a_method_that_would_not_be_itself_is_refused(train, words, remedy):
         train(words, "launcher=sim")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fold", "attackers", "faulty"),
     [
@@ -80,6 +85,7 @@ def test_a_robust_rule_is_told_the_attackers_within_its_bound(train, fold, attac
     assert np.array_equal(derived, read_weights(train(f"{words} fold.faulty=null"))) == (faulty == 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [1, 16])
 @pytest.mark.parametrize(("attack", "present", "skipped"), [(0, 2, True), (0, 3, False), (2, 4, True), (2, 5, False)])
 def test_a_round_without_an_honest_majority_leaves_the_center(train, tmp_path, attack, present, skipped, width):
@@ -98,6 +104,7 @@ def test_the_portions_of_sandblaster_cover_the_training_set(words, window):
     assert build(config).budget.window == outline(config).budget.window == window
 
 
+@pytest.mark.slow
 def test_a_step_takes_its_operations_on_one_core_unless_its_time_is_given():
     wide = "model.hidden=[1024,1024] batch_size="
     flops = 2 * 1024 * (2 * 64 * 1024 + 3 * 1024 * 1024 + 3 * 1024 * 10)
@@ -118,6 +125,7 @@ def measure_accuracy(run):
     return np.mean((images.reshape(len(images), -1) @ weights + bias).argmax(axis=1) == labels)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("words", ["launcher.width=1", "launcher.width=4", "optimizer=dpsgd", "stop.updates=2"])
 def test_the_last_evaluation_takes_the_whole_validation_set(train, bounded, words):
     run = train(f"{words} local.learning_rate=0.05", bounded)
@@ -129,6 +137,7 @@ def test_the_last_evaluation_takes_the_whole_validation_set(train, bounded, word
     assert run.summary["validation_accuracy_final"] == pytest.approx(measure_accuracy(run))
 
 
+@pytest.mark.slow
 def test_a_target_ends_a_run_only_if_the_whole_validation_set_meets_it(train, bounded):
     words = "steps=20 local.learning_rate=0.02 budget=per_worker"
     curve = train(words, bounded).trace_metric("accuracy", "validation").y
@@ -139,6 +148,7 @@ def test_a_target_ends_a_run_only_if_the_whole_validation_set_meets_it(train, bo
     assert measure_accuracy(run) >= target
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 @pytest.mark.parametrize("words", ["optimizer=averaging", "optimizer=downpour stop.loss=0.001"])
 def test_real_workers_evaluate_their_last_center_on_the_whole_validation_set(train, bounded, words):
@@ -148,6 +158,7 @@ def test_real_workers_evaluate_their_last_center_on_the_whole_validation_set(tra
     assert run.summary["validation_accuracy_final"] == pytest.approx(measure_accuracy(run))
 
 
+@pytest.mark.slow
 def test_a_run_names_its_attackers_before_it_starts_and_does_not_warn_of_them(tmp_path, capsys):
     words = f"run {TASK} optimizer=synchronous steps=2 attack=noise attack.attackers=[1,3] output={tmp_path}"
     assert main(words.split()) == 0

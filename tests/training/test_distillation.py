@@ -2,11 +2,15 @@
 
 from pathlib import Path
 
+import pytest
+
 import distopt
 from distopt.config import combine, compose
 from distopt.runner.run import run_together
 from distopt.runner.sweep import Sweep
 from distopt.runs.results import load
+
+pytestmark = pytest.mark.slow
 
 SETTING = ["experiment=distillation/alone", "evaluate.points=1"]
 LOSS = "validation_loss_final"

@@ -31,6 +31,7 @@ def test_epochs_count_over_all_workers(workers: int) -> None:
     assert made.budget.limited
 
 
+@pytest.mark.slow
 def test_updates_are_foreseen() -> None:
     alone = experiment("optimizer=agn", "workers=4", "epochs=10", "budget=per_worker")
     assert alone.budget.expected_updates == int(np.ceil(alone.budget.steps / alone.budget.window).sum())
@@ -62,11 +63,13 @@ def test_without_data_only_a_criterion_ends_the_run() -> None:
     assert made.problem.train_samples is None
 
 
+@pytest.mark.slow
 def test_the_sequential_baseline_uses_one_worker() -> None:
     made = experiment("optimizer=sequential", "workers=4")
     assert made.workers == 1
 
 
+@pytest.mark.slow
 def test_what_distorts_results_is_said() -> None:
     assert warnings_of(experiment("workers=2", "epochs=20")) == []
     uneven = ["workers=4", "epochs=8", "dataset.partition=dirichlet", "dataset.alpha=0.2"]
@@ -79,6 +82,7 @@ def test_what_distorts_results_is_said() -> None:
     assert "only when training ends" in warnings_of(experiment(*regions, "optimizer.period=11"))[0]
 
 
+@pytest.mark.slow
 def test_random_k_warns_if_most_parameters_are_never_sent() -> None:
     sparse = ["optimizer=diloco", "workers=2", "epochs=null", "steps=400", "optimizer.window=10", "compression=randomk"]
     (warning,) = warnings_of(experiment(*sparse))
@@ -92,6 +96,7 @@ def test_percent_are_no_accuracy() -> None:
         experiment("stop.metric=accuracy", "stop.target=95")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "said"),
     [
@@ -115,6 +120,7 @@ def test_mistakes_of_several_parts_are_reported_together() -> None:
     assert len(caught.value.problems) == 2
 
 
+@pytest.mark.slow
 def test_the_same_configuration_gives_the_same_shards_everywhere() -> None:
     def shards(*overrides: str) -> list[Any]:
         return [shard.tolist() for shard in experiment("dataset.partition=dirichlet", *overrides).problem.shards]
@@ -123,6 +129,7 @@ def test_the_same_configuration_gives_the_same_shards_everywhere() -> None:
     assert shards() != shards("seed=1")
 
 
+@pytest.mark.slow
 def test_budgets_in_steps_and_tokens_take_the_place_of_epochs() -> None:
     assert experiment("workers=3", "steps=17").budget.steps.tolist() == [17, 17, 17]
     text = ["model=gpt", "dataset=pydoc", "dataset.context=64", "batch_size=16", "workers=3"]
@@ -131,6 +138,7 @@ def test_budgets_in_steps_and_tokens_take_the_place_of_epochs() -> None:
         experiment("tokens=10")
 
 
+@pytest.mark.slow
 def test_labels_of_numbers_cannot_be_smoothed() -> None:
     with pytest.raises(ConfigError, match=r"label_smoothing=0\.1: the data have no classes"):
         experiment("model=booth", "dataset=none", "steps=3", "label_smoothing=0.1")

@@ -12,7 +12,6 @@ from distopt.runs.results import Run
 from distopt.training.worker import gathering
 from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.gathering import Gatherer
-from tests.marks import repetition
 from tests.small import blobs, experiment
 from tests.training.equality import assert_equal
 
@@ -72,12 +71,13 @@ def trained(folder: Path, launcher: str, resident: object, *more: str) -> Run:
     return run
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "more",
     [
         ["launcher.width=1"],
-        repetition(["model=cnn", "dataset=digits", "launcher.width=1"]),
-        repetition(["model=gpt", "dataset=pydoc", "dataset.context=16", "batch_size=4", "launcher.width=1"]),
+        ["model=cnn", "dataset=digits", "launcher.width=1"],
+        ["model=gpt", "dataset=pydoc", "dataset.context=16", "batch_size=4", "launcher.width=1"],
     ],
     ids=str,
 )
@@ -85,6 +85,7 @@ def test_streamed_and_resident_samples_give_the_same_bits(tmp_path: Path, more: 
     assert_equal(trained(tmp_path, "sim", False, *more), trained(tmp_path, "sim", True, *more))
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 @pytest.mark.shared_actors
 def test_real_workers_stream_from_a_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

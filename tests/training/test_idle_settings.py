@@ -5,6 +5,8 @@ import pytest
 from distopt.training.checks.warnings import warnings_of
 from tests.absences.tools import build_task
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("overrides", "remedy"),

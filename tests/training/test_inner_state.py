@@ -30,6 +30,7 @@ def plan(optimizer):
     return outline(validate(compose(f"local=adamw workers=2 optimizer={optimizer}")), parameters=1000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("optimizer", "moments"),
     [
@@ -55,6 +56,7 @@ def test_the_choice_of_the_engine_counts_the_moments_at_the_server():
     assert count_replica_bytes(plan("synchronous")) // 4000 == 3
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 @pytest.mark.parametrize("exchange", ["server", "allreduce"])
 def test_a_checkpoint_with_the_unused_moments_of_earlier_releases_resumes(exchange, tmp_path, monkeypatch):

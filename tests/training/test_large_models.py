@@ -26,6 +26,7 @@ def built(*words):
     return build(validate(compose(words)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "budget", ["steps=20", "steps=500", "epochs=1", "epochs=null stop.seconds=5 cluster.step.seconds=0.01"]
 )
@@ -39,11 +40,13 @@ def test_evaluations_take_at_most_a_fifth_and_all_optimizers_get_the_same_sample
     assert gossip.evaluation.points < points
 
 
+@pytest.mark.slow
 def test_small_models_and_runs_without_the_bound_evaluate_everything():
     assert built("steps=20").evaluation_bounds is None
     assert built(*LARGE, "steps=20", "evaluate.share=null").evaluation_bounds is None
 
 
+@pytest.mark.slow
 def test_a_bounded_run_says_so_and_evaluates_as_planned(monkeypatch, tmp_path):
     monkeypatch.setattr(evaluation_budget, "LARGE", 0)
     words = ["launcher=sim", "workers=2", "steps=30", "optimizer.window=1", f"output={tmp_path}"]
@@ -55,12 +58,14 @@ def test_a_bounded_run_says_so_and_evaluates_as_planned(monkeypatch, tmp_path):
     assert f"{plan.validation} validation and {plan.train} training samples are evaluated" in note
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("launcher", ["sim", "ray"])
 def test_a_model_that_cannot_fit_is_refused_with_a_remedy(launcher):
     with pytest.raises(ConfigError, match=r"workers=4: with [\d,]+ trained parameters .* take fewer workers"):
         check([built(*GPT, "model.width=131072", f"launcher={launcher}")])
 
 
+@pytest.mark.slow
 def test_large_initial_parameters_are_freed_and_made_again():
     replica = Replica(built("model.hidden=[1500,1500]"))
     first = jax.tree.map(np.array, replica.params)
@@ -72,6 +77,7 @@ def test_large_initial_parameters_are_freed_and_made_again():
     assert jax.tree.leaves(replica.params)[0] is jax.tree.leaves(again)[0]
 
 
+@pytest.mark.slow
 def test_activations_that_cannot_fit_ask_for_accumulation(monkeypatch):
     monkeypatch.setattr(capacity, "COSTLY", 0)
     monkeypatch.setattr(memory, "free", lambda: 30_000_000)
@@ -80,6 +86,7 @@ def test_activations_that_cannot_fit_ask_for_accumulation(monkeypatch):
     check([built(*GPT, "batch_size=256", "micro_batch_size=4")])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "told"),
     [

@@ -1,10 +1,13 @@
 """A search loads its data once, and never trains on a file's old content."""
 
 import numpy as np
+import pytest
 
 from distopt.config import compose, validate
 from distopt.config.identity import contents
 from distopt.training.plan.loading import derived, loaded, reusing
+
+pytestmark = pytest.mark.slow
 
 
 def test_data_are_reused_until_a_setting_or_the_file_changes(tmp_path):

@@ -65,6 +65,7 @@ def slope(kind: str, outputs: np.ndarray) -> np.ndarray:
     return expit(outputs) - HOLDS if kind == "labels" else outputs - TARGET[:, None].astype(np.float64)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["classes", "labels", "numbers"])
 def test_the_optimum_is_that_of_scipy(kind: str) -> None:
     far, x, outputs = known(OF[kind], linear(kind)), X.astype(np.float64), OF[kind].classes
@@ -102,6 +103,7 @@ def test_of_classes_a_constant_on_all_intercepts_makes_no_distance() -> None:
     assert far(params)["suboptimality"] == pytest.approx(0, abs=1e-14)
 
 
+@pytest.mark.slow
 def test_an_optimum_is_kept_and_checked(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     first, again = (known(OF["classes"], linear("classes")) for _ in range(2))
     assert first.optimum is again.optimum  # in this process
@@ -128,6 +130,7 @@ def test_an_optimum_is_kept_and_checked(folder: Path, monkeypatch: pytest.Monkey
     assert len(list(folder.iterdir())) == 2
 
 
+@pytest.mark.slow
 def test_a_task_in_chunks_has_the_same_objective() -> None:
     task = models.build(linear("classes"), (6,), 3)
     whole, parts = (Objective(task._replace(at_once=size), (X, CLASS)) for size in (240, 100))
@@ -141,6 +144,7 @@ def test_a_task_in_chunks_has_the_same_objective() -> None:
     assert whole.gradient(theta) @ p == pytest.approx(slopes, rel=1e-8)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("l2", [0.0, 0.03])
 def test_the_best_product_is_that_of_eckart_and_young(l2: float) -> None:
     data = datasets.load({**MATRIX, "partition": "contiguous", "alpha": 1.0})
@@ -164,6 +168,7 @@ def test_the_best_product_is_that_of_eckart_and_young(l2: float) -> None:
         assert away["distance_to_optimum"] > 0
 
 
+@pytest.mark.slow
 def test_whole_ranks_and_ties() -> None:
     data = datasets.load({**MATRIX, "spectrum": [2.0, 2.0, 2.0], "partition": "contiguous", "alpha": 1.0})
     assert data
@@ -175,6 +180,7 @@ def test_whole_ranks_and_ties() -> None:
     assert np.isnan(known(exact, {**FACTORS, "rank": 3})(zeros)["distance_to_optimum"])
 
 
+@pytest.mark.slow
 def test_a_run_gets_there(tmp_path: Path) -> None:
     rules = ["launcher=sim", "optimizer=averaging", "optimizer.window=1", "workers=2", "local=sgd", "evaluate.points=3"]
     sizes = ["dataset=matrix", "dataset.rows=8", "dataset.columns=6", "dataset.spectrum=[4,2,1]", "batch_size=24"]
@@ -189,6 +195,7 @@ def test_a_run_gets_there(tmp_path: Path) -> None:
     assert run.commits.groupby("worker")["samples"].sum().tolist() == [14400, 14400]
 
 
+@pytest.mark.slow
 def test_members_of_an_ensemble_are_judged_by_the_best(tmp_path: Path) -> None:
     rules = ["launcher=sim", "optimizer=ensemble", "workers=2", "local=sgd", "evaluate.points=1", "epochs=null"]
     data = ["model=quadratics", "dataset=quadratics", "dataset.curvatures=[1,2]", "dataset.optima=[0,3]"]
@@ -198,6 +205,7 @@ def test_members_of_an_ensemble_are_judged_by_the_best(tmp_path: Path) -> None:
     assert last["suboptimality"] == pytest.approx(1.5 / 2, abs=1e-4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("data", "model", "words"),
     [
@@ -214,6 +222,7 @@ def test_where_there_is_no_optimum(data: Dataset, model: dict[str, Any], words: 
     assert "\n" not in str(caught.value)
 
 
+@pytest.mark.slow
 def test_what_a_teacher_says_has_no_known_optimum(tmp_path: Path) -> None:
     settings = ["launcher=sim", "workers=2", "epochs=1", "evaluate.points=1", f"output={tmp_path}", "local=sgd"]
     run = distopt.run([*settings, "model=logistic"])

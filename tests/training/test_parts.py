@@ -28,6 +28,7 @@ def test_parts_are_of_equal_size_and_make_the_tree(count: int) -> None:
         assert whole[name].shape == leaf.shape
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("optimizer", "settings", "top", "words"),
     [

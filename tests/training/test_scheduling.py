@@ -43,6 +43,7 @@ def factor(s: float, length: float, pace: float = 1) -> float:
     return float(schedule.factor(Clock(np.float32(s), np.float32(pace), np.float32(length))))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clock", ["steps", "share", "samples"])
 def test_one_worker_takes_steps_of_the_scheduled_rate(clock: str) -> None:
     """With one worker all clocks agree."""
@@ -57,6 +58,7 @@ def test_one_worker_takes_steps_of_the_scheduled_rate(clock: str) -> None:
     np.testing.assert_allclose([row["rate"] for row in trained.commits], rates, rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_clocks_agree_in_lock_step() -> None:
     shares = []
     for clock, whole in (("steps", 12), ("share", 1), ("samples", 12 * 2 * 32)):
@@ -66,6 +68,7 @@ def test_clocks_agree_in_lock_step() -> None:
     np.testing.assert_allclose(shares[0], shares[2], rtol=1e-6)
 
 
+@pytest.mark.slow
 def test_samples_count_what_all_workers_committed() -> None:
     """A worker that begins late begins at the rate of the others."""
     trained = train(booth("downpour", schedule={"clock": "samples"}), [0, 0, 1, 1, 0, 1])
@@ -73,6 +76,7 @@ def test_samples_count_what_all_workers_committed() -> None:
     assert clocks == [0, 3, 0, 9, 6, 12]
 
 
+@pytest.mark.slow
 def test_a_window_that_starts_anew_goes_on_with_the_clock() -> None:
     """The state of the local method is reset at every pull; the schedule is not part of it."""
     local = {"name": "momentum", "learning_rate": RATE, "momentum": 0.5, "on_pull": "reset"}
@@ -80,6 +84,7 @@ def test_a_window_that_starts_anew_goes_on_with_the_clock() -> None:
     assert [row["clock"] for row in trained.commits] == [0, 3, 6, 9]
 
 
+@pytest.mark.slow
 def test_the_rate_of_a_local_method_at_the_server_follows_the_updates() -> None:
     trained = train(booth("synchronous", window=1, steps=6), [0, 1] * 6)
     x = np.array(BOOTH["start"])
@@ -89,6 +94,7 @@ def test_the_rate_of_a_local_method_at_the_server_follows_the_updates() -> None:
     assert [row["clock"] for row in trained.commits] == [0, 0, 1, 1, 2, 2, 3, 3, 4, 4, 5, 5]
 
 
+@pytest.mark.slow
 def test_the_moves_of_a_center_follow_the_updates() -> None:
     it = booth("averaging", window=1, steps=4, schedule={"clock": "updates"})
     trained = train(it, [0, 1] * 4)
@@ -99,6 +105,7 @@ def test_the_moves_of_a_center_follow_the_updates() -> None:
     np.testing.assert_allclose([row["rate"] for row in trained.commits][::2], [factor(s, 4) for s in range(4)])
 
 
+@pytest.mark.slow
 def test_momentum_of_the_optimizer_sums_scheduled_steps() -> None:
     """EAMSGD's workers: v ← μ v − η f g, x ← x + v; gradients at x + μ v."""
     rules = {"rho": 0.0, "elastic_learning_rate": 0.1, "momentum": 0.5, "synchronous": False}
@@ -112,6 +119,7 @@ def test_momentum_of_the_optimizer_sums_scheduled_steps() -> None:
     np.testing.assert_allclose(flight.window.end["x"], x + 0.5 * v, rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_decay_is_scheduled_with_the_rate_and_leaves_other_parameters_alone() -> None:
     local = SGD | {"weight_decay": 0.5, "decayed": ["*/kernel"]}
     data = distopt.datasets.load({"name": "digits", "partition": "iid"})
@@ -126,6 +134,7 @@ def test_decay_is_scheduled_with_the_rate_and_leaves_other_parameters_alone() ->
     np.testing.assert_allclose(end, start * expected, rtol=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("optimizer", "more", "said"),
     [
@@ -152,6 +161,7 @@ def test_schedules_that_suit_no_run(optimizer: str, more: list[str], said: str) 
         building.build(validate(composed))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("optimizer", "more", "warned"),
     [("rennala", [], True), ("rennala", ["schedule.length=9"], False), ("zealous", [], True), ("downpour", [], False)],
@@ -163,6 +173,7 @@ def test_a_number_of_updates_that_is_not_known_beforehand(optimizer: str, more: 
     assert any("set schedule.length" in each for each in found) == warned
 
 
+@pytest.mark.slow
 def test_without_a_budget_a_length_in_updates_is_enough() -> None:
     composed = compose(["schedule=cosine", "epochs=null", "schedule.clock=updates", "stop.updates=40"])
     assert building.build(validate(composed)).method.schedule is None
@@ -177,6 +188,7 @@ def test_a_schedule_may_end_with_a_share_of_the_budget() -> None:
     assert Itinerary(building.build(validate(composed)), 0, first_step=10).next().clock == (0.25, 1 / 40, 0.5)
 
 
+@pytest.mark.slow
 def test_where_commits_are_gradients_the_server_follows_the_schedule() -> None:
     """Also if workers take local steps on the way."""
     trained = train(booth("agn", workers=1, window=1, steps=4, settings={"commit": "gradient"}), [0] * 4)
@@ -186,6 +198,7 @@ def test_where_commits_are_gradients_the_server_follows_the_schedule() -> None:
     np.testing.assert_allclose(trained.center["x"], x, rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_seeds_of_other_budgets_have_schedules_of_their_own(tmp_path: Path) -> None:
     """Shards of other sizes make other budgets, and so other lengths in updates; these runs do not share programs."""
     settings = ["launcher=sim", "workers=3", "epochs=1", "schedule=cosine", "schedule.clock=updates"]

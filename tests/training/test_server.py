@@ -202,6 +202,7 @@ def test_a_refused_commit_keeps_its_place_in_a_quorum() -> None:
     assert [np.isnan(row["commit_norm"]) for row in it.rows(applied)] == [True, False, False]
 
 
+@pytest.mark.slow
 def test_finite_commits_that_spoil_the_center_are_refused() -> None:
     doubling = ServerRule(lambda center, workers: (), lambda commits, state, center: Update(2 * center, state))
     it = Server(downpour()._replace(server=doubling), jnp.full(1, 1e38), 3, guarded=True)

@@ -18,7 +18,7 @@ from distopt.training.server.server import Server
 from scripts.tools import folders
 from tests.absences.tools import CONTINUE, ENGINES, HALF_ABSENT, ROUNDS, WINDOW, build_task, list_overrides, write_trace
 from tests.clients.tools import built, trained
-from tests.marks import mark_repetitions, repetition, threads
+from tests.marks import threads
 
 SLOW = "cluster.stragglers.workers=[0] cluster.stragglers.factor=3"
 SHARED = f"budget=shared steps=40 stop.updates=null local.learning_rate=0.01 {SLOW}"
@@ -27,9 +27,8 @@ TOTAL = 4 * 40
 COSINE = "schedule=cosine schedule.warmup=0"
 
 
-@pytest.mark.parametrize(
-    "name", mark_repetitions(descriptions("optimizer"), ["adag", "adpsgd", "backup", "dpsgd", "halos", "hierarchical"])
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", descriptions("optimizer"))
 def test_a_run_ends_with_the_update_that_uses_up_the_total(name):
     experiment = build_task(f"optimizer={name} {SHARED}")
     commits = trained(experiment).commits
@@ -39,12 +38,14 @@ def test_a_run_ends_with_the_update_that_uses_up_the_total(name):
     assert predict(cluster(experiment), workload(experiment))["steps"] == steps.sum()
 
 
+@pytest.mark.slow
 def test_equal_workers_behind_a_barrier_train_as_with_their_own_budgets():
     shared = trained(build_task(f"optimizer=diloco {SHARED} {COSINE}"))
     assert shared.commits.equals(trained(build_task(f"optimizer=diloco {SHARED} {COSINE} budget=per_worker")).commits)
 
 
-@pytest.mark.parametrize("name", ["dpsgd", repetition("hierarchical optimizer.regions=2")])
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["dpsgd", "hierarchical optimizer.regions=2"])
 def test_gossip_and_regions_in_rounds_divide_unequal_budgets_evenly(name):
     overrides = f"optimizer={name} local=sgd optimizer.window=2 epochs=4 stop.updates=null clients.weighting=equal"
     own_limits = built(f"{overrides} budget=per_worker").budget.steps
@@ -53,6 +54,7 @@ def test_gossip_and_regions_in_rounds_divide_unequal_budgets_evenly(name):
     assert set(steps) == {np.ceil(own_limits.mean())}
 
 
+@pytest.mark.slow
 @pytest.mark.vectorized
 @pytest.mark.parametrize(
     ("overrides", "rows"),
@@ -63,8 +65,8 @@ def test_gossip_and_regions_in_rounds_divide_unequal_budgets_evenly(name):
         ("optimizer=synchronous", "0,0,3 1,0,3 2,0,3"),
         ("optimizer=fednova optimizer.dynamic=true", "1,1,3"),
         ("optimizer=fedavg clients.epochs=33", "1,1,2"),
-        repetition("optimizer=diloco fragments.count=2 fragments.overlap=1", "1,1,2"),
-        repetition("optimizer=fedavg clients.share=0.75", "1,1,3 2,1,3"),
+        ("optimizer=diloco fragments.count=2 fragments.overlap=1", "1,1,2"),
+        ("optimizer=fedavg clients.share=0.75", "1,1,3 2,1,3"),
     ],
 )
 def test_behind_a_barrier_the_total_is_kept_whoever_is_absent(tmp_path, overrides, rows):
@@ -85,6 +87,7 @@ def test_workers_that_return_together_share_the_last_round(tmp_path):
     assert commits["steps"].tolist() == [50] * 4 + [10] * 4
 
 
+@pytest.mark.slow
 def test_a_run_with_a_cut_round_trains_for_longer_from_before_it(tmp_path):
     overrides = f"optimizer=averaging {SHARED} {write_trace(tmp_path, '1,1,2', ROUNDS)} output={tmp_path}"
     first = distopt.run(list_overrides(f"{overrides} checkpoint.every=1 cluster.failures.mean_time_s=0.2 {CONTINUE}"))
@@ -95,6 +98,7 @@ def test_a_run_with_a_cut_round_trains_for_longer_from_before_it(tmp_path):
     assert longer.commits.equals(whole.commits)
 
 
+@pytest.mark.slow
 def test_no_checkpoint_after_a_cut_round_serves_a_longer_run(tmp_path):
     overrides = f"optimizer=averaging {SHARED} {write_trace(tmp_path, '1,1,2', ROUNDS)} output={tmp_path}"
     first = distopt.run(list_overrides(f"{overrides} checkpoint.every=1"))
@@ -103,8 +107,9 @@ def test_no_checkpoint_after_a_cut_round_serves_a_longer_run(tmp_path):
     assert set(first.commits["steps"].iloc[:usable]) == {WINDOW}
 
 
+@pytest.mark.slow
 @pytest.mark.threads
-@pytest.mark.parametrize("name", ["averaging", repetition("synchronous")])
+@pytest.mark.parametrize("name", ["averaging", "synchronous"])
 def test_real_workers_behind_a_barrier_count_their_steps_and_get_the_bits_of_equal_limits(tmp_path, name):
     settings = list_overrides(f"optimizer={name} {SHARED} {COSINE} output={tmp_path}")
     simulated = distopt.run(settings)
@@ -116,6 +121,7 @@ def test_real_workers_behind_a_barrier_count_their_steps_and_get_the_bits_of_equ
     assert main(["replay", str(simulated.folder)]) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.vectorized
 @pytest.mark.parametrize("width", [1, 4, "null"], ids=["single", "batched", "chained"])
 def test_schedule_and_evaluations_follow_the_total(monkeypatch, width):
@@ -127,6 +133,7 @@ def test_schedule_and_evaluations_follow_the_total(monkeypatch, width):
     assert run.evals["update"].unique().tolist() == [*range(0, 55, 9)]
 
 
+@pytest.mark.slow
 def test_a_schedule_at_the_server_spans_the_total_although_rounds_are_smaller(tmp_path):
     trace = write_trace(tmp_path, "2,0, 3,0,", ROUNDS)
     commits = trained(build_task(f"optimizer=synchronous optimizer.window=1 {SHARED} {COSINE} {trace}")).commits
@@ -134,15 +141,16 @@ def test_a_schedule_at_the_server_spans_the_total_although_rounds_are_smaller(tm
     assert commits["rate"].iloc[80] == pytest.approx(0.0055)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "overrides",
     [
         "optimizer=downpour",
         "optimizer=ringmaster optimizer.threshold=3 launcher.width=4",
-        repetition("optimizer=ssp"),
-        repetition("optimizer=fedbuff optimizer.buffer=2 workers=8 clients.share=0.5 clients.epochs=2"),
-        repetition("optimizer=adpsgd"),
-        repetition("optimizer=halos optimizer.period=4"),
+        "optimizer=ssp",
+        "optimizer=fedbuff optimizer.buffer=2 workers=8 clients.share=0.5 clients.epochs=2",
+        "optimizer=adpsgd",
+        "optimizer=halos optimizer.period=4",
         threads("optimizer=downpour launcher=ray"),
         threads("optimizer=adpsgd launcher=ray"),
         threads("optimizer=downpour launcher=ray launcher.servers=2"),
@@ -167,6 +175,7 @@ def test_a_run_trains_for_longer_and_replays(tmp_path, capsys, overrides):
     assert "width=4" in overrides or capsys.readouterr().out.startswith("identical")
 
 
+@pytest.mark.slow
 def test_a_loss_that_rises_without_the_finished_workers_is_not_blamed_on_the_learning_rate(tmp_path):
     overrides = f"optimizer=downpour {SHARED} steps=300 local.learning_rate=0.02 evaluate.every=10 output={tmp_path}"
     own = distopt.run(list_overrides(f"{overrides} budget=per_worker"))
@@ -185,6 +194,7 @@ def test_a_rise_within_the_noise_is_not_blamed_on_finished_workers(tmp_path, mon
     assert bool(describe_early_finishers(run)) == is_blamed
 
 
+@pytest.mark.slow
 def test_unequal_shards_behind_a_barrier_get_full_rounds(tmp_path):
     overrides = "launcher=sim model=logistic optimizer=averaging epochs=8 dataset.partition=dirichlet dataset.alpha=0.1"
     own = distopt.run(f"{overrides} output={tmp_path} budget=per_worker clients.weighting=equal")
@@ -194,6 +204,7 @@ def test_unequal_shards_behind_a_barrier_get_full_rounds(tmp_path):
     assert 0 <= shared.commits["steps"].sum() - own.commits["steps"].sum() < 4
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 def test_real_regions_end_soon_after_their_total_and_replay(tmp_path, capsys):
     settings = list_overrides(f"optimizer=halos optimizer.period=4 {SHARED} steps=300 {COSINE} output={tmp_path}")
@@ -204,6 +215,7 @@ def test_real_regions_end_soon_after_their_total_and_replay(tmp_path, capsys):
     assert capsys.readouterr().out.splitlines()[-1].startswith("identical")
 
 
+@pytest.mark.slow
 def test_regions_of_unequal_size_pass_through_one_schedule():
     commits = trained(build_task(f"optimizer=halos {SHARED} workers=5 cluster.stragglers.factor=1 {COSINE}")).commits
     np.testing.assert_allclose(commits.groupby("region")["clock"].max(), 40 - WINDOW, atol=WINDOW)
@@ -215,6 +227,7 @@ def test_the_sizes_of_the_last_rounds_follow_from_the_budgets(updates, sizes):
     assert budget.list_last_round_sizes() == sizes
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 def test_a_real_server_compiles_every_size_of_round_before_the_clock_starts(tmp_path, monkeypatch):
     compiled = set()
@@ -231,6 +244,7 @@ def test_a_real_server_compiles_every_size_of_round_before_the_clock_starts(tmp_
     assert compiled == set(run.commits.groupby("update").size()) > {4}
 
 
+@pytest.mark.slow
 @pytest.mark.vectorized
 @pytest.mark.parametrize(
     "overrides", ["", ENGINES["batched"], "cluster=wan cluster.network.shared=true", threads("launcher=ray")]

@@ -91,6 +91,7 @@ def list_whole_table_operations(words, monkeypatch, folder):
     return [line for text in updates for line in text.splitlines() if re.search(table, line)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine", ENGINES)
 @pytest.mark.parametrize("settings", [*sorted(choices("optimizer")), "downpour compression=both", FORGETFUL])
 def test_no_update_of_one_commit_copies_the_rows_of_all_workers(tmp_path, monkeypatch, settings, engine):
@@ -109,6 +110,7 @@ def test_a_meeting_writes_its_two_rows_unless_the_commit_is_not_finite(delta, pa
     assert update.replies[0] == expected[1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("optimizer", ["synchronous", "scaffold", "diloco quorum.size=150"])
 def test_an_update_of_many_commits_takes_few_arguments(tmp_path, monkeypatch, optimizer):
     words = f"{TASK} model.noise=0.1 workers=160 optimizer={optimizer} optimizer.window=2 launcher.width=1"
@@ -125,6 +127,7 @@ def mark_as_upgraded(checkpoint, version):
     return checkpoint._replace(arrays={**checkpoint.arrays, UPGRADED: np.zeros(0)})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine", ENGINES)
 @pytest.mark.parametrize("settings", ["adpsgd", "ensemble", "downpour compression=both"])
 def test_a_checkpoint_with_the_former_names_of_a_table_resumes(tmp_path, monkeypatch, settings, engine):

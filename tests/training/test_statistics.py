@@ -25,7 +25,6 @@ from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.state import WorkerState
 from distopt.training.worker.worker_programs import Replica
 from distopt.trees import named
-from tests.marks import repetition
 from tests.runner.interruptions import assert_equal, cut
 
 NET = ["model=mlp", "model.hidden=[8]", "model.norm=batch", "local=sgd", "local.learning_rate=0.05"]
@@ -64,6 +63,7 @@ def update(optimizer: DistributedOptimizer, state: Any, who: list[int], variance
     return optimizer.server.update(Commits(jnp.asarray(who), jnp.zeros(q, jnp.int32), sent, pulled), state, START)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("each", [False, True])
 def test_the_server_keeps_the_latest_of_every_worker(each: bool) -> None:
     optimizer = rules("downpour", each=each)
@@ -84,6 +84,7 @@ def test_the_server_keeps_the_latest_of_every_worker(each: bool) -> None:
     assert found["count"].dtype == jnp.int32
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["downpour", "averaging", "easgd", "fedopt"])
 def test_statistics_touch_neither_center_nor_replies_nor_norm(name: str) -> None:
     optimizer, without = rules(name), plain(name)
@@ -107,6 +108,7 @@ def test_what_is_not_finite_is_not_kept() -> None:
         np.testing.assert_allclose(optimizer.carried.of(result.state)["var"], [5, 10])
 
 
+@pytest.mark.slow
 def test_updates_without_commits_leave_statistics_alone() -> None:
     optimizer = rules("fedbuff", buffer=2)
     server = Server(optimizer, START, N)
@@ -136,6 +138,7 @@ def test_running_statistics_are_what_refresh_computes_anew() -> None:
     assert statistics.list_running(task._replace(refresh=lambda params, state, batch: state), batch) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("norm", "count"), [("batch", 2), ("whitening", 2), ("layer", 0)])
 def test_norms_of_the_perceptron_have_them(norm: str, count: int) -> None:
     settings = dict(config.compose(["model=mlp", f"model.norm={norm}"])["model"])
@@ -159,6 +162,7 @@ def parts(run: Run) -> tuple[dict[str, Any], dict[str, Any]]:
     return {name: found[name] for name in found if name not in names}, {name: found[name] for name in names}
 
 
+@pytest.mark.slow
 def test_training_is_the_same_and_bytes_count(runs: dict[str, Run]) -> None:
     params = [parts(run)[0] for run in runs.values()]
     for other in params[1:]:
@@ -169,7 +173,8 @@ def test_training_is_the_same_and_bytes_count(runs: dict[str, Run]) -> None:
     assert len({tuple(run.commits["bytes_down"]) for run in runs.values()}) == 1
 
 
-@pytest.mark.parametrize("name", [repetition("average"), "local"])
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["average", "local"])
 def test_they_are_the_workers_own_by_hand(tmp_path: Path, name: str) -> None:
     """Windows of two workers and the mean of their parameters, one after the other, with nothing carried anywhere."""
     settings = [*RUN, "optimizer=averaging", "workers=2", "steps=8", f"output={tmp_path}"]
@@ -199,13 +204,15 @@ def test_they_are_the_workers_own_by_hand(tmp_path: Path, name: str) -> None:
     assert run.evals["loss"].iloc[-1] == pytest.approx(np.mean(measured), rel=1e-4)
 
 
+@pytest.mark.slow
 def test_seeds_share_their_programs() -> None:
     experiments = [build(validate(compose([*RUN, "model.statistics=local", f"seed={seed}"]))) for seed in (0, 1)]
     assert experiments[0].sizes.program_key == experiments[1].sizes.program_key
     assert experiments[0].method.optimizer is experiments[1].method.optimizer
 
 
-@pytest.mark.parametrize("width", [1, repetition(4)])
+@pytest.mark.slow
+@pytest.mark.parametrize("width", [1, 4])
 def test_a_run_that_was_cut_off_ends_as_if_nothing_had_happened(tmp_path: Path, width: int) -> None:
     settings = [*RUN, "model.statistics=average", f"launcher.width={width}", "stop.updates=60", "steps=150"]
     settings += ["checkpoint.every=20", "evaluate.every=20"]
@@ -214,9 +221,8 @@ def test_a_run_that_was_cut_off_ends_as_if_nothing_had_happened(tmp_path: Path, 
     assert_equal(distopt.run([f"resume={folder}"]), whole)
 
 
-@pytest.mark.parametrize(
-    ("optimizer", "name"), [("adag", "average"), repetition("adag", "local"), repetition("ensemble", "local")]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize(("optimizer", "name"), [("adag", "average"), ("adag", "local"), ("ensemble", "local")])
 def test_a_teacher_says_what_its_run_measured(tmp_path: Path, optimizer: str, name: str) -> None:
     words = [*RUN, f"optimizer={optimizer}", f"model.statistics={name}", f"output={tmp_path}"]
     teacher = distopt.run(words)
@@ -231,6 +237,7 @@ def test_a_teacher_says_what_its_run_measured(tmp_path: Path, optimizer: str, na
         assert loss == pytest.approx(teacher.summary["validation_loss_final"], rel=1e-4)
 
 
+@pytest.mark.slow
 def test_a_teacher_without_its_statistics_is_refused(runs: dict[str, Run], tmp_path: Path) -> None:
     folder = tmp_path / "teacher"
     folder.mkdir()
@@ -246,16 +253,17 @@ def test_a_teacher_without_its_statistics_is_refused(runs: dict[str, Run], tmp_p
         build(validate(compose([*RUN, f"teacher={folder}"])))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "optimizer",
     [
         "gem",
-        repetition("backup"),
-        repetition("ssp"),
-        repetition("fedbuff"),
-        repetition("sandblaster"),
-        repetition("post_local"),
-        repetition("synchronous"),
+        "backup",
+        "ssp",
+        "fedbuff",
+        "sandblaster",
+        "post_local",
+        "synchronous",
     ],
 )
 def test_every_kind_of_exchange_carries_them(tmp_path: Path, optimizer: str) -> None:
@@ -271,6 +279,7 @@ def test_every_kind_of_exchange_carries_them(tmp_path: Path, optimizer: str) -> 
     assert any((value != 1).any() for key, value in kept.items() if key.endswith("var"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "told"),
     [

@@ -39,6 +39,7 @@ def test_a_missed_target_starts_the_hold_over():
     assert last.reason.endswith("held since 3 s")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("launcher", ["launcher=sim launcher.width=1", threads("launcher=ray")])
 def test_a_resumed_run_remembers_since_when_its_target_has_held(tmp_path, monkeypatch, launcher):
     write = ActiveRun.write

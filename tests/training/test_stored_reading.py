@@ -14,6 +14,8 @@ from distopt.errors import DataError
 from distopt.system.files import digest
 from distopt.training.plan.loading import loaded
 
+pytestmark = pytest.mark.slow
+
 CLASSES = ["przedłuża", "rezygnuje częściowo"]
 GARBLED = [name.encode("cp1250").decode("cp1252") for name in CLASSES]
 TABLE = pd.DataFrame(

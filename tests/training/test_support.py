@@ -34,6 +34,7 @@ def checked(launcher, words):
     return experiment
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("name", FEATURES)
 def test_a_cell_is_refused_with_its_reason_or_passes_all_checks(mode, name):
@@ -62,6 +63,7 @@ def test_a_cell_is_refused_with_its_reason_or_passes_all_checks(mode, name):
         assert checked("sim", words).mode == mode
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("conflict", "feature"),
     [
@@ -80,6 +82,7 @@ def test_a_conflict_is_refused_with_its_reason_and_both_remedies_work(conflict, 
         checked("sim" if remedy == "launcher=sim" else launcher, f"optimizer=diloco {words} {remedy}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("launcher", COMMON)
 @pytest.mark.parametrize(
     ("mode", "spellings"),
@@ -105,6 +108,7 @@ def test_a_refusal_names_the_spelling_that_was_used():
         checked("ray", "optimizer=diloco cluster.network.collective=tree quorum.size=3")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "told"),
     [

@@ -11,17 +11,20 @@ BOOTH = "launcher=sim model=booth dataset=none local=sgd local.learning_rate=0.0
 TIMED = f"{BOOTH} cluster.step.law=deterministic stop.seconds=20 evaluate.start=0.5 evaluate.growth=1.2"
 
 
+@pytest.mark.slow
 def test_evaluations_are_spaced_geometrically(tmp_path):
     times = distopt.run(f"{TIMED} stop.seconds=3 output={tmp_path}").evals["time_s"].to_numpy()
     assert times[1:-1] == pytest.approx(0.5 * 1.2 ** np.arange(10), abs=0.011)
 
 
+@pytest.mark.slow
 def test_a_target_must_hold(tmp_path):
     at_once, held = (distopt.run(f"{TIMED} stop.loss=0.1 stop.hold={hold} output={tmp_path}") for hold in ("null", 2))
     assert 2 <= held.summary["time_s"] / at_once.summary["time_s"] <= 2.4
     assert f"held since {at_once.summary['time_s']:.4g} s" in held.info["reason"]
 
 
+@pytest.mark.slow
 def test_a_deadline_ends_only_a_run_that_is_not_at_the_target(tmp_path):
     late, early = (
         distopt.run(f"{TIMED} stop.loss={x} stop.hold=4 stop.deadline=1 output={tmp_path}") for x in (1e-9, 1)
@@ -36,6 +39,7 @@ def test_holding_needs_a_target(tmp_path):
         distopt.run(f"{TIMED} stop.hold=2 output={tmp_path}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("budget", "named"),
     [

@@ -46,6 +46,7 @@ def told(teacher: Run, *overrides: str) -> tuple[Experiment, np.ndarray]:
     return made, made.problem.dataset.validation[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["adag", "ensemble"])
 def test_a_teacher_says_what_its_run_measured(teachers: dict[str, Run], name: str) -> None:
     made, says = told(teachers[name], "distillation.temperature=1")
@@ -56,11 +57,13 @@ def test_a_teacher_says_what_its_run_measured(teachers: dict[str, Run], name: st
     assert loss == pytest.approx(teachers[name].summary["validation_loss_final"], rel=1e-4)
 
 
+@pytest.mark.slow
 def test_a_run_with_an_average_of_its_center_teaches_as_its_center(tmp_path: Path) -> None:
     teacher = distopt.run([*TINY, "evaluate.average=ema", f"output={tmp_path}"])
     assert told(teacher)[1].shape == (359, 10)
 
 
+@pytest.mark.slow
 def test_members_teach_the_mean_of_their_softened_probabilities(teachers: dict[str, Run]) -> None:
     made, says = told(teachers["ensemble"], "distillation.temperature=3")
     assert made.problem.dataset
@@ -73,6 +76,7 @@ def test_members_teach_the_mean_of_their_softened_probabilities(teachers: dict[s
     np.testing.assert_allclose(np.exp(says), (z / z.sum(axis=-1, keepdims=True)).mean(axis=0), rtol=1e-3)
 
 
+@pytest.mark.slow
 def test_statistics_of_a_teacher_are_computed_anew(tmp_path: Path) -> None:
     normal = [*OTHER, "model.norm=batch", "optimizer=adag", f"output={tmp_path}"]
     teacher = distopt.run(normal)
@@ -82,6 +86,7 @@ def test_statistics_of_a_teacher_are_computed_anew(tmp_path: Path) -> None:
     assert hits.mean() == pytest.approx(teacher.summary["validation_accuracy_final"])
 
 
+@pytest.mark.slow
 def test_seeds_share_teacher_task_and_what_is_said(teachers: dict[str, Run]) -> None:
     first = student(teachers["adag"].folder)
     other = build({**first.config, "seed": 1}, first.problem.dataset)
@@ -93,6 +98,7 @@ def test_seeds_share_teacher_task_and_what_is_said(teachers: dict[str, Run]) -> 
     assert heard[0].problem.dataset is heard[1].problem.dataset
 
 
+@pytest.mark.slow
 def test_another_architecture_learns_and_a_replay_has_the_same_bits(
     teachers: dict[str, Run], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -110,6 +116,7 @@ def test_another_architecture_learns_and_a_replay_has_the_same_bits(
     assert first == [alone.evals.iloc[0]["loss"], alone.evals.iloc[0]["accuracy"]]
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 def test_real_workers_hear_the_teacher(
     teachers: dict[str, Run], tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -123,6 +130,7 @@ def test_real_workers_hear_the_teacher(
     assert "identical" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_numbers_are_taught_as_well(tmp_path: Path) -> None:
     x = np.random.default_rng(0).normal(size=(60, 3))
     np.savez(tmp_path / "n.npz", train_x=x, train_y=x.sum(axis=1))
@@ -137,6 +145,7 @@ def info(folder: Path, **changed: Any) -> None:
     path.write_text(json.dumps(json.loads(path.read_text()) | changed))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("damage", "words"),
     [
@@ -171,6 +180,7 @@ def test_who_cannot_teach_is_refused_in_a_line(copy: Path, damage: Any, words: s
     assert "\n" not in str(caught.value)
 
 
+@pytest.mark.slow
 def test_where_classes_have_names_of_their_own_the_data_are_those_of_the_teacher(copy: Path, tmp_path: Path) -> None:
     def own(first: int) -> Experiment:
         np.savez(tmp_path / "own.npz", train_x=np.ones((100, 8, 8)), train_y=np.arange(100) % 10 + first)
@@ -181,6 +191,7 @@ def test_where_classes_have_names_of_their_own_the_data_are_those_of_the_teacher
     assert own(0).problem.dataset
 
 
+@pytest.mark.slow
 def test_numbers_of_another_scale_have_another_teacher(tmp_path: Path) -> None:
     x = np.random.default_rng(0).normal(size=(60, 3))
     np.savez(tmp_path / "n.npz", train_x=x, price=x[:, 0], cost=-x[:, 0])
@@ -195,6 +206,7 @@ def test_numbers_of_another_scale_have_another_teacher(tmp_path: Path) -> None:
         student(teacher, *data, "dataset.validation_x=train_x", "dataset.validation_y=price")
 
 
+@pytest.mark.slow
 def test_functions_and_texts_have_no_teachers(copy: Path, tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="distillation does not support dataset=none"):
         student(copy, "model=beale", "dataset=none", "stop.updates=3")
@@ -211,6 +223,7 @@ def test_settings_are_checked(wrong: str) -> None:
         validate(compose([wrong]))
 
 
+@pytest.mark.slow
 def test_teachers_count_by_their_model_and_only_then_how_one_learns_from_them(copy: Path, tmp_path: Path) -> None:
     def mark(*overrides: str) -> str:
         return fingerprint(validate(compose(list(overrides))))
@@ -224,6 +237,7 @@ def test_teachers_count_by_their_model_and_only_then_how_one_learns_from_them(co
     assert mark(f"teacher={moved}") != first
 
 
+@pytest.mark.slow
 def test_a_prediction_needs_no_teacher(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["predict", "launcher=sim", f"teacher={tmp_path / 'nobody'}"]) == 0
     assert "updates" in capsys.readouterr().out

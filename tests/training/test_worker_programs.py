@@ -41,6 +41,7 @@ def identical(a: Any, b: Any) -> bool:
     return all(jax.tree.leaves(jax.tree.map(lambda x, y: np.array_equal(x, y), a, b)))
 
 
+@pytest.mark.slow
 def test_a_window_is_a_loop_of_optax_steps() -> None:
     it = small()
     replica, batches = Replica(it), Itinerary(it, 1).next()
@@ -64,6 +65,7 @@ def test_a_window_is_a_loop_of_optax_steps() -> None:
     assert 0 <= float(flight.measured["accuracy"]) <= 1
 
 
+@pytest.mark.slow
 def test_a_synchronous_worker_stays_and_sums_gradients() -> None:
     it = small("synchronous")
     replica, batches = Replica(it), Itinerary(it, 0).next()
@@ -84,6 +86,7 @@ def test_the_tail_of_a_budget_is_a_shorter_window() -> None:
     assert it.budget.steps.tolist() == [12, 12]
 
 
+@pytest.mark.slow
 def test_windows_of_any_length_take_the_same_steps() -> None:
     """Twelve steps as windows of 7 and 5, or of 4, 4 and 4: keys and batches belong to steps, not to windows."""
     ends = []
@@ -115,6 +118,7 @@ def test_initial_parameters_depend_on_the_seed_alone() -> None:
     assert not identical(first, Replica(small(seed=1)).params)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("on_pull", ["keep", "reset"])
 def test_the_local_state_survives_a_pull_if_asked(on_pull: str) -> None:
     replica = Replica(small(local=MOMENTUM | {"on_pull": on_pull}))
@@ -126,6 +130,7 @@ def test_the_local_state_survives_a_pull_if_asked(on_pull: str) -> None:
         assert identical(state, flight.local)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("on_pull", ["keep", "reset"])
 def test_who_goes_on_in_a_workers_place_has_its_local_state_as_after_any_pull(on_pull: str) -> None:
     made = small(local=ADAM | {"on_pull": on_pull})
@@ -144,6 +149,7 @@ def test_who_goes_on_in_a_workers_place_has_its_local_state_as_after_any_pull(on
     assert identical(kept, before), "its buffers are not its own"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("optimizer", "settings", "knows"),
     [
@@ -165,6 +171,7 @@ def test_what_a_rule_knows_of_the_center_is_that_of_the_last_pull(optimizer: str
     assert identical(knows(position.rule), center)
 
 
+@pytest.mark.slow
 def test_full_and_tail_windows_share_one_program() -> None:
     it, traces = small(epochs=3, window=7), []
 
@@ -180,6 +187,7 @@ def test_full_and_tail_windows_share_one_program() -> None:
     assert len(traces) == after_first > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("optimizer", ["downpour", "synchronous", "dana"])
 def test_a_commit_that_waits_for_the_center_is_the_one_made_at_once(optimizer: str) -> None:
     it = small(optimizer, settings={"momentum": 0.5} if optimizer == "dana" else None)
@@ -192,6 +200,7 @@ def test_a_commit_that_waits_for_the_center_is_the_one_made_at_once(optimizer: s
     close(*(replica.adopt_reply(replica.params, flight) for replica, flight in ((at_once, first), (waiting, second))))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("optimizer", ["agn", "averaging", "synchronous"])
 def test_shapes_are_those_of_what_travels(optimizer: str) -> None:
     it = small(optimizer)
@@ -203,6 +212,7 @@ def test_shapes_are_those_of_what_travels(optimizer: str) -> None:
     assert layout.center == ()
 
 
+@pytest.mark.slow
 def test_steps_taken_one_by_one_have_the_bits_of_those_taken_at_once() -> None:
     replica = Replica(small("zealous", settings={"explore": True}, model=MLP | {"dropout": 0.5}))
     batches, position = Itinerary(replica.experiment, 1).next(), replica.start()

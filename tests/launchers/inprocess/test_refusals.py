@@ -13,7 +13,7 @@ from distopt.launchers.saved_state import EngineKind
 from distopt.records import Watch
 from distopt.training.building import build
 
-pytestmark = pytest.mark.vectorized
+pytestmark = [pytest.mark.slow, pytest.mark.vectorized]
 
 RUN = "launcher=sim model=logistic workers=4 batch_size=8 steps=40 optimizer.window=2 evaluate.every=3 local=momentum"
 ENGINES = {"null": EngineKind.CHAINED, "4": EngineKind.BATCHED, "1": EngineKind.SINGLE}

@@ -8,6 +8,8 @@ from distopt.config import compose, validate
 from distopt.launchers.inprocess import engine_plan
 from distopt.training.building import build
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("overrides", "runs", "is_vectorized"),

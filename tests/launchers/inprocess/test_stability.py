@@ -11,7 +11,8 @@ import numpy as np
 import pytest
 
 import distopt
-from tests.marks import repetition
+
+pytestmark = pytest.mark.slow
 
 DETERMINISTIC = ["cluster.step.law=deterministic"]
 GAMMA_25 = ["cluster.step.law=gamma", "cluster.step.cv=0.2"]
@@ -33,12 +34,12 @@ def final(folder: Path, optimizer: str, workers: int, gain: float, law: list[str
     ("optimizer", "workers", "gain", "law"),
     [
         ("downpour", 10, 2 * np.sin(np.pi / (2 * 19)), DETERMINISTIC),
-        repetition("downpour", 20, 2 * np.sin(np.pi / (2 * 39)), DETERMINISTIC),
-        repetition("downpour", 40, 2 * np.sin(np.pi / (2 * 79)), DETERMINISTIC),
-        repetition("agn", 20, 2 * np.sin(np.pi / (2 * 39)), DETERMINISTIC),
-        repetition("dynsgd", 10, 10 * 2 * np.sin(np.pi / (2 * 19)), DETERMINISTIC),
-        repetition("downpour", 10, 0.177, GAMMA_25),
-        repetition("downpour", 10, 0.60, EXPONENTIAL),
+        ("downpour", 20, 2 * np.sin(np.pi / (2 * 39)), DETERMINISTIC),
+        ("downpour", 40, 2 * np.sin(np.pi / (2 * 79)), DETERMINISTIC),
+        ("agn", 20, 2 * np.sin(np.pi / (2 * 39)), DETERMINISTIC),
+        ("dynsgd", 10, 10 * 2 * np.sin(np.pi / (2 * 19)), DETERMINISTIC),
+        ("downpour", 10, 0.177, GAMMA_25),
+        ("downpour", 10, 0.60, EXPONENTIAL),
     ],
 )
 def test_the_critical_gain_is_where_it_should_be(

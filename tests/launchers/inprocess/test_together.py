@@ -13,9 +13,8 @@ from distopt.launchers.inprocess import engine_plan
 from distopt.runner.run import run_together
 from distopt.runs.results import Run
 from tests.launchers.inprocess.agreement import CLOSE, FAILING, HETEROGENEOUS, SAME
-from tests.marks import repetition
 
-pytestmark = pytest.mark.vectorized
+pytestmark = [pytest.mark.slow, pytest.mark.vectorized]
 
 SEEDS = (3, 4, 9)
 SMALL = ["launcher=sim", "workers=6", "epochs=2", "evaluate.points=3"]
@@ -46,7 +45,7 @@ def assert_alike(one: Run, other: Run) -> None:
 
 @pytest.mark.parametrize(
     ("optimizer", "cluster"),
-    [("easgd", [*HETEROGENEOUS, *PLAIN]), repetition("aeasgd", FAILING), repetition("easgd", HETEROGENEOUS)],
+    [("easgd", [*HETEROGENEOUS, *PLAIN]), ("aeasgd", FAILING), ("easgd", HETEROGENEOUS)],
 )
 def test_seeds_together_are_the_seeds_alone(tmp_path: Path, optimizer: str, cluster: list[str]) -> None:
     overrides = [f"optimizer={optimizer}", f"output={tmp_path}", *cluster]

@@ -10,6 +10,8 @@ import distopt
 from distopt.launchers.inprocess.vectorized.programs import Programs
 from tests.launchers.inprocess.agreement import FAILING
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_diverging_batch_keeps_the_last_finite_center(tmp_path: Path) -> None:
     run = distopt.run(

@@ -2,6 +2,7 @@
 
 import jax
 import numpy as np
+import pytest
 
 import distopt
 from distopt.config import compose, validate
@@ -10,6 +11,8 @@ from distopt.launchers.inprocess import engine_plan
 from distopt.launchers.inprocess.vectorized.pool import Pool
 from distopt.training.building import build
 from distopt.training.plan.flops import step_bytes
+
+pytestmark = pytest.mark.slow
 
 
 def test_activations_bound_a_batch_on_a_gpu(monkeypatch):

@@ -9,7 +9,8 @@ import pytest
 
 import distopt
 from distopt.launchers.inprocess import cores, windows
-from tests.marks import repetition
+
+pytestmark = pytest.mark.slow
 
 UNEVEN = ["cluster.step.law=exponential", "cluster.step.spread=0.5"]
 FAILING = [*UNEVEN, "cluster.failures.mean_time_s=0.1", "cluster.failures.downtime_s=0.05"]
@@ -21,11 +22,11 @@ FAILING = [*UNEVEN, "cluster.failures.mean_time_s=0.1", "cluster.failures.downti
         ("downpour", FAILING),
         ("gem", FAILING),  # workers pull the center before they commit
         ("backup", UNEVEN),  # late commits are dropped
-        repetition("synchronous", FAILING),
-        repetition("zealous", FAILING),  # a worker's window ends when the server is free
-        repetition("adpsgd", FAILING),
-        repetition("dpsgd", UNEVEN),
-        repetition("hierarchical", FAILING),
+        ("synchronous", FAILING),
+        ("zealous", FAILING),  # a worker's window ends when the server is free
+        ("adpsgd", FAILING),
+        ("dpsgd", UNEVEN),
+        ("hierarchical", FAILING),
     ],
 )
 def test_windows_ahead_change_no_bit(

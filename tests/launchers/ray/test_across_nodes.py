@@ -18,9 +18,8 @@ from distopt.system.files import scratch
 from tests.launchers.ray.recovery import hold_back
 from tests.launchers.ray.thread_nodes import NODES, spread_actors
 from tests.launchers.ray.threads import command
-from tests.marks import repetition
 
-pytestmark = pytest.mark.threads
+pytestmark = [pytest.mark.slow, pytest.mark.threads]
 
 TASK = "workers=3 steps=24 optimizer.window=4 evaluate.samples=8"
 SMALL, WIDE = "model=logistic", "model.hidden=[512]"
@@ -120,7 +119,7 @@ def test_with_a_shared_budget_nobody_uploads_a_state_for_taking_over(tmp_path, s
     assert not select_warnings(run, "than its server uploads")
 
 
-@pytest.mark.parametrize("settings", [repetition(f"optimizer=diloco {INT8}"), SHARDED])
+@pytest.mark.parametrize("settings", [f"optimizer=diloco {INT8}", SHARDED])
 def test_a_checkpoint_has_the_states_that_workers_held(tmp_path, monkeypatch, spread, settings):
     traffic = spread(0, 1, 2)
     monkeypatch.setattr(scratch, "PIECE", 2**13)  # two for each state
@@ -139,9 +138,9 @@ def test_a_checkpoint_has_the_states_that_workers_held(tmp_path, monkeypatch, sp
     "settings",
     [
         "optimizer=halos optimizer.period=2 optimizer.regions=2 local=adam",
-        repetition(f"optimizer=downpour compression=int8 {COLOCATED}"),
-        repetition(f"{SHARDED} fragments.overlap=2"),
-        repetition("optimizer=ssp optimizer.bound=1 compression=int8 launcher.on_worker_loss=continue"),
+        f"optimizer=downpour compression=int8 {COLOCATED}",
+        f"{SHARDED} fragments.overlap=2",
+        "optimizer=ssp optimizer.bound=1 compression=int8 launcher.on_worker_loss=continue",
     ],
 )
 def test_held_states_survive_lost_late_and_repeated_calls(tmp_path, spread, settings):
@@ -199,10 +198,10 @@ def test_behind_a_barrier_no_follower_waits_for_the_leader(tmp_path, monkeypatch
     [
         f"optimizer=adag {INT8} evaluate.average=ema on_bad_commit=drop",
         "optimizer=aeasgd compression=bf16 compression.rounding=stochastic launcher.consistency=per_shard",
-        repetition(f"optimizer=fedbuff {INT8} stop.updates=7 clients.share=1"),
-        repetition(f"optimizer=synchronous {INT8} compression@compression.replies=bf16"),
-        repetition(f"optimizer=diloco {INT8} quorum.size=2 model=mlp model.norm=batch model.statistics=average"),
-        repetition("optimizer=averaging compression=both compression@compression.commits=none"),
+        f"optimizer=fedbuff {INT8} stop.updates=7 clients.share=1",
+        f"optimizer=synchronous {INT8} compression@compression.replies=bf16",
+        f"optimizer=diloco {INT8} quorum.size=2 model=mlp model.norm=batch model.statistics=average",
+        "optimizer=averaging compression=both compression@compression.commits=none",
     ],
 )
 def test_quantized_shards_replay_bit_for_bit(tmp_path, settings):

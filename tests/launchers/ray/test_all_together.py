@@ -16,7 +16,8 @@ from scripts.chaos.disturb import recorded
 from scripts.tools.processes import Launched
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete, assert_same
-from tests.marks import repetition
+
+pytestmark = pytest.mark.slow
 
 TASK = ["epochs=3", "evaluate.points=4", "model=logistic", "optimizer.window=2"]
 TOGETHER = ["launcher=ray", "launcher.exchange=allreduce", "launcher.cpus_per_actor=0.5"]
@@ -35,11 +36,11 @@ def center(run: Run) -> np.ndarray:
     "chosen",
     [
         ("diloco", "local.on_pull=reset"),
-        repetition(("synchronous", "schedule=cosine", "schedule.clock=updates")),
-        repetition(("averaging", CHAOS)),
-        repetition(("slowmo", "stop.updates=7")),
-        repetition(("fedopt",)),
-        repetition(("post_local", "optimizer.warmup=5")),
+        ("synchronous", "schedule=cosine", "schedule.clock=updates"),
+        ("averaging", CHAOS),
+        ("slowmo", "stop.updates=7"),
+        ("fedopt",),
+        ("post_local", "optimizer.warmup=5"),
     ],
     ids=lambda chosen: chosen[0],
 )
@@ -92,10 +93,10 @@ def test_three_workers_with_unequal_budgets_repeat_their_bits_and_come_close_to_
 @pytest.mark.parametrize(
     ("workers", "which", "how", "why"),
     [
-        repetition(2, 1, signal.SIGKILL, r"workers \d failed: ActorDiedError"),
+        (2, 1, signal.SIGKILL, r"workers \d failed: ActorDiedError"),
         (4, 1, signal.SIGKILL, r"workers \d failed: ActorDiedError"),  # one of them is no neighbour of the lost one
-        repetition(2, 0, signal.SIGKILL, r"workers \d failed: ActorDiedError"),
-        repetition(2, 1, signal.SIGSTOP, r"workers \d failed: silent for launcher.timeout=40 seconds"),
+        (2, 0, signal.SIGKILL, r"workers \d failed: ActorDiedError"),
+        (2, 1, signal.SIGSTOP, r"workers \d failed: silent for launcher.timeout=40 seconds"),
     ],
 )
 def test_a_lost_worker_ends_the_run_which_says_why(

@@ -15,7 +15,7 @@ from distopt.runs.stops import Stop
 from tests.launchers.ray.thread_group import LIMIT_S, replace_group
 from tests.launchers.ray.thread_nodes import spread_actors
 
-pytestmark = pytest.mark.threads
+pytestmark = [pytest.mark.slow, pytest.mark.threads]
 
 TASK = (
     "model=booth dataset=none workers=2 optimizer=averaging optimizer.window=2 local=sgd local.learning_rate=0.01 "

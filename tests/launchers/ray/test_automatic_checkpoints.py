@@ -28,7 +28,7 @@ from tests.launchers.ray.thread_group import LIMIT_S, replace_group
 from tests.launchers.ray.thread_nodes import spread_actors
 from tests.launchers.ray.threads import command
 
-pytestmark = pytest.mark.threads
+pytestmark = [pytest.mark.slow, pytest.mark.threads]
 
 ROUNDS = 100
 TASK = (

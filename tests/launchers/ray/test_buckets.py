@@ -17,6 +17,7 @@ def test_buckets_keep_kinds_apart_and_stay_below_their_size():
     assert fill_buckets(leaves, is_gathered, 0) == [[i] for i in range(7)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("bucket_bytes", "collectives"), [(2**25, 2), (0, 4)])
 def test_sums_leave_out_refused_workers_and_gathered_leaves_keep_their_shapes(monkeypatch, bucket_bytes, collectives):
     monkeypatch.setattr("distopt.launchers.ray.modes.allreduce.programs.BUCKET_BYTES", bucket_bytes)

@@ -13,7 +13,7 @@ from tests.launchers.ray.replays import run_here
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.slow, pytest.mark.ray]
 
 TASK = ["optimizer=scaffold", "local=momentum", "local.learning_rate=0.01", "model=logistic", "batch_size=4"]
 TASK += ["workers=40", "dataset.partition=dirichlet", "clients.share=0.1", "clients.epochs=2", "epochs=120"]

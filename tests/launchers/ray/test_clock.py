@@ -17,7 +17,7 @@ from tests.launchers.ray import threads
 from tests.launchers.ray.thread_group import replace_group
 from tests.launchers.ray.thread_nodes import spread_actors
 
-pytestmark = pytest.mark.threads
+pytestmark = [pytest.mark.slow, pytest.mark.threads]
 
 TASK = "model=logistic workers=2 launcher.workers_per_actor=2 steps=24 local=sgd optimizer.window=4 evaluate.samples=8"
 COMPILED = "/jax/core/compile/backend_compile_duration"

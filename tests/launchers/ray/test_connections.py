@@ -7,7 +7,7 @@ from distopt.launchers.ray.control.journal import Journal
 from distopt.launchers.ray.remote import ActorApi
 from distopt.launchers.ray.transport.link import Link
 
-pytestmark = pytest.mark.threads
+pytestmark = [pytest.mark.slow, pytest.mark.threads]
 
 
 @pytest.mark.parametrize(

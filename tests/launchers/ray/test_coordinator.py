@@ -31,6 +31,7 @@ def commit(
     return to.backend.announce_commit(head, CompletedUpdate(sequence - 1, {"rate": 0.5}))
 
 
+@pytest.mark.slow
 def test_all_enter_an_update_once_the_last_one_has_told_of_its_commit() -> None:
     async def scene() -> None:
         run = coordinator()
@@ -53,6 +54,7 @@ def test_all_enter_an_update_once_the_last_one_has_told_of_its_commit() -> None:
     asyncio.run(scene())
 
 
+@pytest.mark.slow
 def test_a_worker_that_is_done_enters_the_updates_of_the_others() -> None:
     async def scene() -> None:
         run = coordinator()
@@ -91,6 +93,7 @@ def test_an_average_of_the_center_is_made_by_the_workers_and_kept_as_they_hand_i
     np.testing.assert_array_equal(kept.average["x"], kept.params["x"])
 
 
+@pytest.mark.slow
 def test_a_worker_without_commits_may_be_one_plan_behind():
     async def scene():
         run = coordinator()
@@ -134,6 +137,7 @@ def test_others_send_the_last_center_only_in_place_of_a_lost_uploader(is_lost):
     asyncio.run(scene())
 
 
+@pytest.mark.slow
 def test_a_late_registration_leaves_the_uploader_that_holds_earlier_snapshots():
     async def scene():
         run = coordinator()

@@ -71,6 +71,7 @@ def ask(caller: Caller, method: str, *arguments: Any) -> Any:
     return caller.receive(caller.send(method, *arguments))
 
 
+@pytest.mark.slow
 def test_every_caller_gets_its_own_answer_while_others_wait(actor: Actor) -> None:
     caller = Caller(actor.address)
     waiting = caller.send("wait", "first")
@@ -110,6 +111,7 @@ def test_who_does_not_wait_for_an_answer_disturbs_nobody(actor: Actor) -> None:
     assert sorted(actor.heard) == [(i,) for i in range(21)]
 
 
+@pytest.mark.slow
 def test_a_caller_that_does_not_read_holds_up_nobody_else(actor: Actor) -> None:
     caller, large = Caller(actor.address), np.zeros(1_000_000)
     first, second = caller.send("tell", large), caller.send("tell", large)

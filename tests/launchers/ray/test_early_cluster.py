@@ -65,6 +65,7 @@ def command(tmp_path):
         yield Command(tmp_path, temporary)
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_a_run_starts_one_cluster_before_it_imports_jax_and_ends_it(command):
     with command.launch(RUN) as launched:
@@ -91,12 +92,14 @@ with early_cluster.started_for(compose([])):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_a_cluster_that_turns_out_too_small_makes_way_for_another():
     variables = {name: value for name, value in os.environ.items() if name not in JOINED}
     subprocess.run([sys.executable, "-c", LARGER_STORE], env=variables, check=True, timeout=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_a_refused_command_leaves_no_process_and_no_folder(command):
     with command.launch("run optimizer=scaffold compression=topk") as launched:
@@ -107,6 +110,7 @@ def test_a_refused_command_leaves_no_process_and_no_folder(command):
     assert command.list_left_over() == []
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 @pytest.mark.parametrize("moment", ["ray", "jax"])
 def test_ctrl_c_during_the_start_leaves_no_process_and_no_folder(command, moment):
@@ -118,6 +122,7 @@ def test_ctrl_c_during_the_start_leaves_no_process_and_no_folder(command, moment
     assert command.list_left_over() == []
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_sigterm_still_stops_a_run_in_order(command):
     with command.launch(f"{RUN} steps=100000000") as launched:
@@ -129,12 +134,14 @@ def test_sigterm_still_stops_a_run_in_order(command):
     assert json.loads(info.read_text())["status"] == "interrupted"
 
 
+@pytest.mark.slow
 def test_a_misspelt_command_is_refused_without_ray_and_jax(command):
     with command.launch("run optimiser=adag") as launched:
         assert launched.end() == 1
     assert command.list_order() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words",
     ["launcher=sim", "cluster=wan", "launcher.address=auto", "launcher.address=${oc.env:NO_SUCH_VARIABLE}"],

@@ -35,6 +35,7 @@ def assert_evaluated_as_in_simulation(run, folder):
     np.testing.assert_allclose(run.evals[["update", "loss"]], expected[["update", "loss"]], rtol=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("overrides", ["", "launcher.servers=2"])
 def test_actors_evaluate_side_by_side(monkeypatch, tmp_path, overrides):
     both, counts = threading.Barrier(2), Counter()
@@ -47,6 +48,7 @@ def test_actors_evaluate_side_by_side(monkeypatch, tmp_path, overrides):
     assert counts == {(0,): 3, (1,): 3}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("failing", [[(0,)], [(1,)], [(0,), (1,)]], ids=["first", "second", "both"])
 def test_another_actor_takes_the_snapshot_of_a_lost_one(monkeypatch, tmp_path, failing):
     def fail(workers, update):
@@ -56,12 +58,14 @@ def test_another_actor_takes_the_snapshot_of_a_lost_one(monkeypatch, tmp_path, f
     assert_evaluated_as_in_simulation(run_watched(monkeypatch, tmp_path, fail), tmp_path)
 
 
+@pytest.mark.slow
 def test_a_run_fails_if_not_even_a_new_actor_can_evaluate(monkeypatch, tmp_path):
     run = run_watched(monkeypatch, tmp_path, lambda *_: 1 / 0)
     assert run.status == "failed"
     assert "the center cannot be evaluated" in run.info["reason"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("hosts", "download_s", "expected"),
     [((1, 0), 100, {(1,)}), ((1, 0), 0, {(0,), (1,)}), ((1, 2), 100, {()}), ((1, 2), 0, {(0,), (1,)})],

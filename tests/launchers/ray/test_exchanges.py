@@ -41,6 +41,7 @@ class Served:
         return read_report(self.server).stop
 
 
+@pytest.mark.slow
 def test_the_state_of_a_refused_commit_is_not_kept_however_often_it_comes() -> None:
     async def scene() -> None:
         served = Served("optimizer=downpour", "launcher.on_worker_loss=replace", "on_bad_commit=restart")
@@ -81,6 +82,7 @@ async def whose_first_worker_is_done() -> Served:
     return served
 
 
+@pytest.mark.slow
 def test_who_was_done_takes_over_what_the_others_need_for_a_whole_quorum() -> None:
     async def scene() -> None:
         served = await whose_first_worker_is_done()
@@ -96,6 +98,7 @@ def test_who_was_done_takes_over_what_the_others_need_for_a_whole_quorum() -> No
     asyncio.run(scene())
 
 
+@pytest.mark.slow
 def test_nobody_waits_for_workers_that_were_done_and_are_gone() -> None:
     async def scene() -> None:
         served = await whose_first_worker_is_done()
@@ -107,6 +110,7 @@ def test_nobody_waits_for_workers_that_were_done_and_are_gone() -> None:
     asyncio.run(scene())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("value", "status"), [(0.001, "done"), (np.nan, "diverged")])
 def test_training_ends_with_the_last_whole_quorum_and_says_how(value: float, status: str) -> None:
     async def scene() -> None:
@@ -120,6 +124,7 @@ def test_training_ends_with_the_last_whole_quorum_and_says_how(value: float, sta
     asyncio.run(scene())
 
 
+@pytest.mark.slow
 def test_an_update_that_has_its_quorum_waits_for_its_grace_time_and_no_longer_than_for_all() -> None:
     async def scene() -> None:
         served = Served("optimizer=diloco", "quorum.size=2", "quorum.grace=0.2")

@@ -12,9 +12,8 @@ from distopt.runs.results import Run
 from scripts.chaos.disturb import recorded
 from scripts.tools.processes import Launched
 from tests.launchers.records import assert_complete
-from tests.marks import repetition
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.slow, pytest.mark.ray]
 
 ENDLESS = (
     *("run", "launcher=ray", "workers=4", "launcher.workers_per_actor=2", "name=run", "evaluate.every=1000"),
@@ -48,7 +47,7 @@ def start(tmp_path: Path, *more: str, **environment: Any) -> Launched:
     return Launched(*ENDLESS, *more, cwd=tmp_path, **environment)
 
 
-@pytest.mark.parametrize("optimizer", ["agn", repetition("easgd"), repetition("halos")])
+@pytest.mark.parametrize("optimizer", ["agn", "easgd", "halos"])
 def test_a_killed_worker_fails_the_run_and_keeps_its_records(tmp_path: Path, optimizer: str) -> None:
     folder = tmp_path / "results" / "run"
     with start(tmp_path, f"optimizer={optimizer}") as launched:
@@ -89,7 +88,7 @@ def test_a_killed_server_of_a_region_fails_the_run_and_is_named(tmp_path: Path) 
     assert len(run.commits) > 10
 
 
-@pytest.mark.parametrize("optimizer", [repetition("agn"), "easgd"])
+@pytest.mark.parametrize("optimizer", ["agn", "easgd"])
 def test_ctrl_c_ends_the_run_with_records_evaluations_and_no_process_left(tmp_path: Path, optimizer: str) -> None:
     folder = tmp_path / "results" / "run"
     with start(tmp_path, f"optimizer={optimizer}") as launched:

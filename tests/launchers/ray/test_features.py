@@ -6,9 +6,9 @@ import pytest
 import distopt
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
-from tests.marks import repetition, threads
+from tests.marks import threads
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.slow, pytest.mark.ray]
 
 TASK = (
     "launcher=ray workers=3 launcher.cpus_per_actor=0.5 epochs=6 model.hidden=[16] optimizer.window=4 evaluate.points=3"
@@ -32,7 +32,7 @@ def replayed(tmp_path, settings):
     [
         threads(f"{SHARDS} {KEPT} fragments.overlap=2"),
         f"{REDUCED} {KEPT} fragments.overlap=2 fragments.count=2 compression=randomk",
-        repetition(f"{REDUCED} {KEPT} fragments.count=2 compression=bf16 clients.epochs=1"),
+        f"{REDUCED} {KEPT} fragments.count=2 compression=bf16 clients.epochs=1",
         threads(f"optimizer=downpour launcher.servers=2 launcher.consistency=per_shard {KEPT}"),
     ],
 )
@@ -47,8 +47,8 @@ def test_averages_and_statistics_are_kept_with_fragments_and_shards(tmp_path, se
     "settings",
     [
         "fold=median attack=sign_flip attack.attackers=[1] schedule=cosine schedule.clock=updates clients.epochs=1",
-        repetition("attack=noise attack.attackers=[1] evaluate.average=ema"),
-        repetition("fold=krum attack=alie attack.attackers=[1] workers=5 launcher.cpus_per_actor=0.25"),
+        "attack=noise attack.attackers=[1] evaluate.average=ema",
+        "fold=krum attack=alie attack.attackers=[1] workers=5 launcher.cpus_per_actor=0.25",
     ],
 )
 def test_robust_aggregation_and_attacks_by_all_gather_equal_a_simulated_server(tmp_path, settings):
@@ -72,11 +72,11 @@ def test_shards_close_an_update_at_the_leaders_grace_time(tmp_path):
 @pytest.mark.parametrize(
     ("compression", "gathered"),
     [
-        repetition("randomk", False),
-        repetition("bf16", True),
+        ("randomk", False),
+        ("bf16", True),
         ("int8", True),
-        repetition("both", True),
-        repetition("ef21", True),
+        ("both", True),
+        ("ef21", True),
     ],
 )
 def test_codes_are_summed_or_gathered_with_the_traffic_that_simulation_predicts(tmp_path, compression, gathered):

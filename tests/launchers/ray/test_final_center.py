@@ -9,7 +9,7 @@ import distopt
 from distopt.launchers.ray.control.controller import Controller
 from distopt.launchers.ray.modes.shards.backend import FollowerShard
 
-pytestmark = pytest.mark.threads
+pytestmark = [pytest.mark.slow, pytest.mark.threads]
 
 RUN = "model=booth dataset=none workers=2 optimizer=synchronous steps=5 evaluate.every=2 launcher.servers=2"
 

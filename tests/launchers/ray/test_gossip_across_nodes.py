@@ -85,6 +85,7 @@ def assert_as_simulated(run, folder, words):
     assert_same(evals, virtual.evals, ["update", "samples", "loss", "consensus_distance"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words", ["optimizer=gossip_pga optimizer.period=3", f"optimizer=sgp optimizer.overlap=2 {UNEQUAL}"]
 )
@@ -99,6 +100,7 @@ def test_only_the_recorded_bytes_travel_until_training_ends(tmp_path, traffic, w
     assert_as_simulated(run, tmp_path, words)
 
 
+@pytest.mark.slow
 def test_rounds_wait_for_no_registry_and_overlap_for_no_transfer(tmp_path, traffic, monkeypatch):
     begun = {(worker, number): threading.Event() for worker in range(4) for number in range(1, 13)}
     waits = []
@@ -120,6 +122,7 @@ def test_rounds_wait_for_no_registry_and_overlap_for_no_transfer(tmp_path, traff
     assert waits == [True] * 4 * (12 + 11)
 
 
+@pytest.mark.slow
 def test_messages_of_complete_rounds_are_dropped(tmp_path, traffic, monkeypatch):
     ages = []
 
@@ -131,6 +134,7 @@ def test_messages_of_complete_rounds_are_dropped(tmp_path, traffic, monkeypatch)
     assert max(ages) <= 4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("breaks", "warning"), [(1, "broke"), (1000, "arrays travel over Ray")])
 def test_broken_connections_and_lost_calls_change_no_bit(tmp_path, traffic, monkeypatch, breaks, warning):
     put = Inbox.put
@@ -148,6 +152,7 @@ def test_broken_connections_and_lost_calls_change_no_bit(tmp_path, traffic, monk
     assert_as_simulated(run, tmp_path, "optimizer=dpsgd")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stop", ["stop.updates=7", "stop.seconds=0.1 evaluate.every=null", "stop.accuracy=0.2"])
 def test_training_ends_at_a_complete_round(tmp_path, traffic, stop):
     run = train(tmp_path, f"{PAIRS} optimizer=dpsgd steps=100000 evaluate.every=20 {stop}")
@@ -158,12 +163,14 @@ def test_training_ends_at_a_complete_round(tmp_path, traffic, stop):
     replayed(run, tmp_path)
 
 
+@pytest.mark.slow
 def test_divergence_ends_all_workers_and_their_connections(tmp_path, traffic):
     words = "model=booth dataset=none optimizer=dpsgd local=sgd local.learning_rate=1000"
     assert train(tmp_path, f"{PAIRS} {words}").status == "diverged"
     wait_until(lambda: not [thread for thread in threading.enumerate() if thread.name.startswith(("inbox", "sender"))])
 
 
+@pytest.mark.slow
 def test_a_failed_worker_ends_the_run_at_a_round_that_replays(tmp_path, traffic, monkeypatch):
     def fail(client, worker, number, state):
         if (worker, number) == (2, 9):
@@ -181,6 +188,7 @@ def test_a_failed_worker_ends_the_run_at_a_round_that_replays(tmp_path, traffic,
     assert command("replay", str(run.folder), cwd=tmp_path).returncode == 0
 
 
+@pytest.mark.slow
 def test_checkpoints_resume_bit_for_bit_on_one_node_and_on_several(tmp_path, monkeypatch):
     words = f"optimizer=sgp optimizer.overlap=2 {UNEQUAL} epochs=6"
     update = 0
@@ -196,6 +204,7 @@ def test_checkpoints_resume_bit_for_bit_on_one_node_and_on_several(tmp_path, mon
     assert_as_simulated(run, tmp_path, words)
 
 
+@pytest.mark.slow
 def test_a_meeting_is_one_call_with_the_recorded_bytes(tmp_path, monkeypatch):
     traffic = spread_actors(monkeypatch, 1, 2)
     own_budgets = "budget=per_worker"  # after a shared one, the last call of each worker is turned away
@@ -210,6 +219,7 @@ def test_a_meeting_is_one_call_with_the_recorded_bytes(tmp_path, monkeypatch):
     np.testing.assert_allclose(run.commits["commit_norm"], again.commits["commit_norm"], rtol=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loss", ["fail", "replace"])
 def test_meetings_resume_with_the_workers_states_despite_lost_calls(tmp_path, monkeypatch, loss):
     spread_actors(monkeypatch, 0, 1)
@@ -226,6 +236,7 @@ def test_meetings_resume_with_the_workers_states_despite_lost_calls(tmp_path, mo
     assert command("replay", str(run.folder), cwd=tmp_path).returncode == 0
 
 
+@pytest.mark.slow
 def test_the_server_of_meetings_outlives_a_failed_worker(tmp_path, monkeypatch):
     def fail(client, worker, sequence, state):
         if (worker, sequence) == (3, 4):
@@ -238,6 +249,7 @@ def test_the_server_of_meetings_outlives_a_failed_worker(tmp_path, monkeypatch):
     assert run.evals["update"].max() == run.commits["update"].max()
 
 
+@pytest.mark.slow
 def test_rounds_that_survive_a_lost_worker_state_their_cost(tmp_path, traffic):
     run = train(tmp_path, f"{PAIRS} optimizer=dpsgd launcher.on_worker_loss=replace")
     assert traffic.calls.count("write_messages") == 2 * 12
@@ -265,6 +277,7 @@ def test_a_history_holds_a_worker_back_rather_than_lose_the_last_complete_round(
         kept.get_replica(0, 1)
 
 
+@pytest.mark.slow
 def test_an_inbox_takes_whole_messages_from_those_with_its_token():
     inbox = Inbox(message_bytes=64)
     address = InboxAddress([0], inbox.token, inbox.listen("127.0.0.1"))
@@ -287,6 +300,7 @@ def test_an_inbox_takes_whole_messages_from_those_with_its_token():
         opened.close()
 
 
+@pytest.mark.slow
 def test_ray_carries_a_message_that_gets_no_receipt():
     over_ray = queue.SimpleQueue()
     message = PushedMessage(1, 1, np.zeros(64, np.uint8))

@@ -79,6 +79,7 @@ def test_idle_gpus_are_told_and_one_evaluates(monkeypatch: pytest.MonkeyPatch) -
     assert unused(planned(monkeypatch, 2, 64, 8, gpus_per_actor=0), 0, 8, ()) == []
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 @pytest.mark.parametrize("plugin", [False, True], ids=["nodes without CUDA", "nodes with the plugin"])
 def test_the_nodes_decide_whether_logical_gpus_are_used(tmp_path, plugin):
@@ -126,6 +127,7 @@ def test_the_peak_of_an_earlier_run_is_not_recorded_again(monkeypatch):
     assert [devices.describe_device()["peak_device_bytes"] for _ in range(3)] == [5, None, 8]
 
 
+@pytest.mark.slow
 def test_the_drivers_node_of_a_joined_cluster_must_hold_the_server_and_its_snapshots(monkeypatch):
     def check(overrides):
         return launch.check(build(validate(compose(f"model=logistic workers=2 launcher.address=auto {overrides}"))))

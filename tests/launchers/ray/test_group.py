@@ -5,7 +5,11 @@ import os
 import subprocess
 import sys
 
+import pytest
+
 from distopt.launchers.ray.transport.collective import place
+
+pytestmark = pytest.mark.slow
 
 MEMBER = """
 import json, sys

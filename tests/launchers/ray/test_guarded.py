@@ -9,7 +9,9 @@ import distopt
 from distopt.cli import main
 from distopt.runs.results import Run
 from tests.launchers.ray.threads import command
-from tests.marks import repetition, threads
+from tests.marks import threads
+
+pytestmark = pytest.mark.slow
 
 EXPLOSIVE = ["model=rosenbrock", "dataset=none", "local=momentum", "model.noise=60", "evaluate.points=2"]
 EXPLOSIVE += ["workers=4", "optimizer.window=5", "local.learning_rate=0.002", "stop.updates=60"]
@@ -33,9 +35,9 @@ def assert_some_refused(run: Run) -> None:
     [
         ("drop", "easgd"),
         ("restart", "adag"),
-        repetition("drop", "downpour"),
-        repetition("drop", "fedbuff"),
-        repetition("restart", "aeasgd"),
+        ("drop", "downpour"),
+        ("drop", "fedbuff"),
+        ("restart", "aeasgd"),
     ],
 )
 def test_training_goes_on_without_them(tmp_path: Path, setting: str, optimizer: str) -> None:

@@ -47,6 +47,7 @@ class Scene:
         return read_report(self.controller).checkpoint
 
 
+@pytest.mark.slow
 def test_finished_and_restarting_workers_send_no_state():
     async def play():
         scene = Scene("on_bad_commit=restart")

@@ -10,7 +10,7 @@ from distopt.errors import DistoptError
 from distopt.launchers.ray.hosts import local_cluster, nodes
 from scripts.tools.processes import Cluster, Launched
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.slow, pytest.mark.ray]
 
 #: Loaded by every Python process. Requests and connections beyond loopback are written down and fail unsent.
 RECORDER = """

@@ -8,7 +8,7 @@ from distopt.launchers.ray.transport.shared_memory import spills
 from distopt.runs import checkpoints
 from distopt.system.files import scratch
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.slow, pytest.mark.ray]
 
 LARGE = "workers=2 model.hidden=[2200,2200] optimizer=diloco optimizer.window=2 epochs=null steps=12 evaluate.points=3"
 

@@ -12,6 +12,8 @@ from distopt.errors import DistoptError
 from distopt.launchers.ray.hosts import local_cluster, session
 from scripts.tools.processes import LIMIT_S
 
+pytestmark = pytest.mark.slow
+
 TIMED_OUT = Exception("The current node timed out during startup. This could happen because")
 
 

@@ -52,6 +52,7 @@ def lose_second_worker(monkeypatch, sequence, absent_for):
     monkeypatch.setattr(Client, "begin_window", begin_window)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("servers", ["cluster.server.colocated=true", "launcher.servers=2"], ids=["shard", "worker"])
 def test_a_restart_waits_for_a_new_host(tmp_path, monkeypatch, servers):
     spread_actors(monkeypatch, 1, 2)
@@ -77,6 +78,7 @@ def test_a_restart_takes_neither_cpus_for_gpus_nor_a_vanished_node(monkeypatch, 
     assert recovery.wait_for_room(experiment, previous, interrupted=lambda: True) == has_room
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hosts", [(1, 2), (1, 0)], ids=["stream", "shared memory"])
 def test_a_replacement_connects_like_the_worker_before_it(tmp_path, monkeypatch, hosts):
     spread_actors(monkeypatch, *hosts)
@@ -95,6 +97,7 @@ def test_a_replacement_connects_like_the_worker_before_it(tmp_path, monkeypatch,
     same_center(run, undisturbed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("lost", "policy"), [(1, "fail"), (0, "replace launcher.timeout=10")])
 def test_a_worker_that_is_stuck_in_a_collective_gives_up_its_center(tmp_path, monkeypatch, request, lost, policy):
     spread_actors(monkeypatch, 1, 2)
@@ -130,6 +133,7 @@ def test_a_worker_that_is_stuck_in_a_collective_gives_up_its_center(tmp_path, mo
         np.testing.assert_allclose(saved["x"], expected["x"], rtol=1e-5)
 
 
+@pytest.mark.slow
 def test_the_global_center_outlives_a_region(tmp_path, monkeypatch):
     spread_actors(monkeypatch, 1, 2)
     lose_second_worker(monkeypatch, 6, absent_for=0)
@@ -144,6 +148,7 @@ def test_the_global_center_outlives_a_region(tmp_path, monkeypatch):
 REGIONS = f"{TASK} optimizer=hierarchical optimizer.period=2 {REPLACE}"
 
 
+@pytest.mark.slow
 def test_a_host_with_a_regions_server_is_replaced_by_a_restart(tmp_path, monkeypatch):
     traffic = spread_actors(monkeypatch, 1, 2)
     monkeypatch.setattr(recovery, "POLL_S", 0.01)
@@ -156,6 +161,7 @@ def test_a_host_with_a_regions_server_is_replaced_by_a_restart(tmp_path, monkeyp
     assert not traffic.calls["read_state"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("hosts", "restarts"), [((0, 1), False), ((1, 2), True)])
 def test_the_placement_decides_between_checkpoints_and_uploaded_states(tmp_path, monkeypatch, hosts, restarts):
     traffic = spread_actors(monkeypatch, *hosts)
@@ -165,6 +171,7 @@ def test_the_placement_decides_between_checkpoints_and_uploaded_states(tmp_path,
     assert any("of state with every commit" in warning for warning in run.info["warnings"]) != restarts
 
 
+@pytest.mark.slow
 def test_a_replacement_without_a_spare_host_waits_once_and_invents_no_loss(tmp_path, monkeypatch):
     spread_actors(monkeypatch, 1, 2)
     waits = []
@@ -187,6 +194,7 @@ def test_a_replacement_without_a_spare_host_waits_once_and_invents_no_loss(tmp_p
     assert (run.folder / "model.npz").is_file()
 
 
+@pytest.mark.slow
 @needs_linux("further addresses of the loopback interface")
 def test_the_global_server_names_the_host_of_a_lost_region(tmp_path, monkeypatch):
     spread_actors(monkeypatch, 1, 2)
@@ -203,6 +211,7 @@ def test_the_global_server_names_the_host_of_a_lost_region(tmp_path, monkeypatch
     assert "(host 127.0.0.3)" in run.info["reason"]
 
 
+@pytest.mark.slow
 def test_the_driver_names_a_lost_region_that_it_meets_before_the_global_server_does(tmp_path, monkeypatch):
     def lose_region(mode, checkpointed_update):
         monkeypatch.setattr(Regional, "fetch_report", fetch_report)
@@ -216,6 +225,7 @@ def test_the_driver_names_a_lost_region_that_it_meets_before_the_global_server_d
     assert "the server of region 1: " in run.info["reason"]
 
 
+@pytest.mark.slow
 def test_the_round_after_a_loss_is_compiled_before_training():
     experiment = build(validate(compose(f"{TASK} workers=5 optimizer=diloco launcher.on_worker_loss=continue")))
     planned = Layout([[0, 1], [2, 3], [4]], cpus=1, gpus=0)

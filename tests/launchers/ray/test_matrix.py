@@ -9,7 +9,7 @@ from distopt.training.checks.support import FEATURES, REFUSED
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
 
-pytestmark = pytest.mark.threads
+pytestmark = [pytest.mark.slow, pytest.mark.threads]
 
 TASK = "workers=4 steps=48 model.hidden=[8] local=sgd optimizer.window=4 evaluate.points=1"
 MODES = {  # all-reduce needs processes: see test_features.py

@@ -62,6 +62,7 @@ def kinds(crew: Members) -> list[tuple[int, str]]:
     return [(event["worker"], event["kind"]) for event in crew._journal.events]
 
 
+@pytest.mark.slow
 def test_the_others_take_over_what_is_left_of_a_budget_window_by_window() -> None:
     crew = members()
     commit(crew, 2)

@@ -17,9 +17,9 @@ from scripts.chaos.node import Node
 from scripts.tools.processes import ACCESS, Cluster, Launched
 from tests.launchers.ray.gossip import evaluated, replayed, same_center
 from tests.launchers.records import assert_complete, assert_same
-from tests.marks import repetition, threads
+from tests.marks import threads
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.slow, pytest.mark.ray]
 
 TASK = ["workers=4", "epochs=4", "evaluate.points=4", "model=logistic", "optimizer.window=2"]
 PAIRS = ["launcher=ray", "launcher.workers_per_actor=2"]
@@ -125,8 +125,8 @@ def killed(tmp_path: Path, *settings: str, times: int = 1, code: int = 0) -> Run
     return results.load(folder)
 
 
-@pytest.mark.parametrize("optimizer", [ROUNDS, repetition(MEETINGS)])
-@pytest.mark.parametrize("calls", [(), repetition((CHAOS,))])
+@pytest.mark.parametrize("optimizer", [ROUNDS, MEETINGS])
+@pytest.mark.parametrize("calls", [(), (CHAOS,)])
 def test_a_replaced_worker_goes_on_where_it_was(tmp_path: Path, optimizer: str, calls: Sequence[str]) -> None:
     run = killed(tmp_path, optimizer, "launcher.on_worker_loss=replace", "local=momentum", *calls, times=2)
     assert run.status == "done"
@@ -142,7 +142,7 @@ def test_a_replaced_worker_goes_on_where_it_was(tmp_path: Path, optimizer: str, 
         same_center(again, distopt.run([*virtual, *same, optimizer, "local=momentum"]))
 
 
-@pytest.mark.parametrize("settings", [(ROUNDS,), repetition((ROUNDS, "topology=complete", CHAOS)), (MEETINGS,)])
+@pytest.mark.parametrize("settings", [(ROUNDS,), (ROUNDS, "topology=complete", CHAOS), (MEETINGS,)])
 def test_the_others_go_on_without_a_lost_worker(tmp_path: Path, settings: Sequence[str]) -> None:
     run = killed(tmp_path, *settings, "launcher.on_worker_loss=continue")
     assert run.status == "done"
@@ -156,7 +156,7 @@ def test_the_others_go_on_without_a_lost_worker(tmp_path: Path, settings: Sequen
     replayed(run, tmp_path)
 
 
-@pytest.mark.parametrize("optimizer", [ROUNDS, repetition(MEETINGS)])
+@pytest.mark.parametrize("optimizer", [ROUNDS, MEETINGS])
 def test_a_lost_worker_fails_the_run_and_all_others_end_in_one_round(tmp_path: Path, optimizer: str) -> None:
     run = killed(tmp_path, optimizer, "launcher.on_worker_loss=fail", code=1)
     [lost] = run.events.loc[run.events["kind"] == "lost", "worker"].tolist()
@@ -197,7 +197,7 @@ def test_training_ends_for_all_at_once(tmp_path: Path, settings: Sequence[str], 
     replayed(run, tmp_path)
 
 
-@pytest.mark.parametrize(("optimizer", "number"), [repetition(ROUNDS, signal.SIGINT), (MEETINGS, signal.SIGTERM)])
+@pytest.mark.parametrize(("optimizer", "number"), [(ROUNDS, signal.SIGINT), (MEETINGS, signal.SIGTERM)])
 def test_signals_end_training_for_all_at_once(tmp_path: Path, optimizer: str, number: signal.Signals) -> None:
     folder = tmp_path / "results" / "run"
     with Launched("run", *ENDLESS, optimizer, cwd=tmp_path) as launched:
@@ -214,9 +214,7 @@ def test_signals_end_training_for_all_at_once(tmp_path: Path, optimizer: str, nu
     replayed(run, tmp_path)
 
 
-@pytest.mark.parametrize(
-    ("optimizer", "loss"), [(ROUNDS, "fail"), repetition(ROUNDS, "replace"), repetition(MEETINGS, "fail")]
-)
+@pytest.mark.parametrize(("optimizer", "loss"), [(ROUNDS, "fail"), (ROUNDS, "replace"), (MEETINGS, "fail")])
 def test_messages_reach_other_nodes(tmp_path: Path, optimizer: str, loss: str) -> None:
     with ExitStack() as stack:
         address = stack.enter_context(Cluster(tmp_path))

@@ -19,10 +19,9 @@ from scripts.tools.processes import EXECUTABLE, Launched
 from tests.launchers.ray.network_runs import arguments, assert_replayed
 from tests.launchers.ray.recovery import has_recovered, last_checkpoint
 from tests.launchers.records import assert_complete
-from tests.marks import repetition
 
 WHY = unavailable()
-pytestmark = [pytest.mark.ray, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
+pytestmark = [pytest.mark.slow, pytest.mark.ray, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
 
 LOST_ANSWERS = json.dumps(
     {
@@ -94,7 +93,7 @@ def hosts_a_worker(network: Network, host: int) -> bool:
     return any("WorkerHost" in title for title in network.titles(host))
 
 
-@pytest.mark.parametrize("optimizer", ["adag", repetition("dpsgd")])
+@pytest.mark.parametrize("optimizer", ["adag", "dpsgd"])
 def test_actors_are_where_they_are_told_and_the_run_is_repeated_bit_by_bit(
     network: Network, tmp_path: Path, optimizer: str
 ) -> None:
@@ -232,7 +231,7 @@ def test_a_line_that_is_down_at_the_start_is_named(network: Network, tmp_path: P
     assert "Traceback" not in launched.output
 
 
-@pytest.mark.parametrize("loss", ["continue", repetition("replace")])
+@pytest.mark.parametrize("loss", ["continue", "replace"])
 def test_a_host_that_dies_takes_no_commit_along(tmp_path: Path, loss: str) -> None:
     folder = tmp_path / "results" / "run"
     waiting = ("optimizer=easgd", f"launcher.on_worker_loss={loss}")  # a barrier: the others cannot end the run alone

@@ -7,9 +7,9 @@ import pytest
 import distopt
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
-from tests.marks import repetition, threads
+from tests.marks import threads
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.slow, pytest.mark.ray]
 
 SETTINGS = ["launcher=ray", "workers=3", "epochs=12", "evaluate.points=4", "optimizer.window=5", "model=logistic"]
 
@@ -19,7 +19,7 @@ SETTINGS = ["launcher=ray", "workers=3", "epochs=12", "evaluate.points=4", "opti
     [
         threads(("optimizer=diloco", "fragments.count=3", "fragments.overlap=2", "fragments.blend=0.5")),
         # Products so large that their bits depend on the number of threads.
-        repetition(("optimizer=diloco", "fragments.count=2", "model=mlp", "model.hidden=[128,128]", "batch_size=128")),
+        ("optimizer=diloco", "fragments.count=2", "model=mlp", "model.hidden=[128,128]", "batch_size=128"),
         threads(("optimizer=downpour", "fragments.overlap=4")),
     ],
 )

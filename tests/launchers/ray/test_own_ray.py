@@ -9,7 +9,7 @@ import distopt
 from distopt.errors import ConfigError
 from distopt.launchers.ray.hosts import nodes
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.slow, pytest.mark.ray]
 
 
 def test_its_cluster_is_used_and_left_running(tmp_path):

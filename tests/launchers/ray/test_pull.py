@@ -23,6 +23,8 @@ from tests.launchers.ray.local import start_controller
 from tests.launchers.ray.threads import command
 from tests.launchers.records import REPEATED, assert_complete, assert_same, center
 
+pytestmark = pytest.mark.slow
+
 BOOTH = ["model=booth", "dataset=none", "local=sgd", "local.learning_rate=0.005", "evaluate.every=1", "workers=4"]
 SLOW = ["cluster.network.up.latency_s=0.02", "cluster.network.down.latency_s=0.02", "cluster.step.law=exponential"]
 ELASTIC = ["optimizer=aeasgd", "optimizer.atomic=false", "optimizer.window=5"]

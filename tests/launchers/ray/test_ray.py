@@ -16,13 +16,14 @@ from distopt.runs.results import Run
 from distopt.training.building import build
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete, staleness_from_order
+from tests.marks import slow
 
 pytestmark = [pytest.mark.ray, pytest.mark.shared_actors]
 
 SETTINGS = ["launcher=ray", "workers=4", "launcher.workers_per_actor=2", "epochs=24", "evaluate.points=4"]
 
 
-@pytest.fixture(scope="module", params=["adag", "easgd"])
+@pytest.fixture(scope="module", params=["adag", slow("easgd")])
 def run(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Run:
     folder = tmp_path_factory.mktemp("ray")
     return distopt.run([*SETTINGS, f"optimizer={request.param}", f"output={folder}"])
@@ -62,6 +63,7 @@ def test_evaluations_carry_the_time_and_samples_of_their_update(run: Run) -> Non
         assert row.samples == after["samples"][: row.update].sum()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("run", ["easgd"], indirect=True)
 def test_a_barrier_needs_no_trace_to_be_repeated(run: Run, tmp_path: Path) -> None:
     simulated = distopt.run(
@@ -94,6 +96,7 @@ def test_the_replay_is_bit_identical(run: Run) -> None:
     assert replayed.returncode == 0, replayed.stdout + replayed.stderr
 
 
+@pytest.mark.slow
 def test_the_replay_of_wide_layers_is_bit_identical(tmp_path: Path) -> None:
     """Large products are cut into as many pieces as there are threads: the replay must use as many as the run."""
     wide = ["model.hidden=[1000,2000,1000]", "batch_size=128", "epochs=2", "evaluate.points=1"]
@@ -102,6 +105,7 @@ def test_the_replay_of_wide_layers_is_bit_identical(tmp_path: Path) -> None:
     assert replayed.returncode == 0, replayed.stdout + replayed.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 def test_criteria_end_training_early(tmp_path: Path) -> None:
     run = distopt.run([*SETTINGS, "epochs=300", "stop.accuracy=0.6", "evaluate.every=10", f"output={tmp_path}"])
@@ -113,6 +117,7 @@ def test_criteria_end_training_early(tmp_path: Path) -> None:
     assert_complete(run.commits, workers=4)
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 def test_portions_that_replies_name_and_a_result_beside_the_center(tmp_path: Path) -> None:
     """Sandblaster's workers take what the server hands out, and its trial points are not what is kept."""
@@ -125,6 +130,7 @@ def test_portions_that_replies_name_and_a_result_beside_the_center(tmp_path: Pat
     assert replayed.returncode == 0, replayed.stdout + replayed.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 def test_updates_are_counted_exactly(tmp_path: Path) -> None:
     run = distopt.run([*SETTINGS, "epochs=null", "stop.updates=33", "optimizer=dynsgd", f"output={tmp_path}"])
@@ -134,6 +140,7 @@ def test_updates_are_counted_exactly(tmp_path: Path) -> None:
         assert all(np.isfinite(center[name]).all() for name in center.files)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("setting", "named"),
     [
@@ -151,6 +158,7 @@ def test_more_than_there_is_is_refused_before_anything_starts(
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_a_cluster_without_room_is_told_and_nothing_else_goes_wrong() -> None:
     experiment = build(validate(compose(SETTINGS)))
     ray = SimpleNamespace(cluster_resources=lambda: {"CPU": 0.0}, kill=lambda actor: None)

@@ -11,9 +11,8 @@ from tests.launchers.ray.recovery import has_recovered, hold_back, last_checkpoi
 from tests.launchers.ray.replays import run_here
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
-from tests.marks import repetition
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.slow, pytest.mark.ray]
 
 TASK = ["model.hidden=[64]", "batch_size=64", "optimizer.window=40", "evaluate.every=100", "epochs=null"]
 TASK += ["budget=per_worker"]  # so that the steps of each worker are known
@@ -43,17 +42,17 @@ def center(folder):
 @pytest.mark.parametrize(
     ("workers", "settings"),
     [
-        repetition(4, "optimizer=adag launcher.servers=2"),
+        (4, "optimizer=adag launcher.servers=2"),
         (2, "optimizer=diloco launcher.exchange=allreduce"),
         (4, "optimizer=hierarchical optimizer.period=3"),
         (4, "optimizer=sgp optimizer.overlap=1"),
         (4, "optimizer=dynsgd launcher.servers=2 launcher.consistency=per_shard"),
-        repetition(2, f"optimizer=diloco {STREAMING}"),
-        repetition(2, f"optimizer=diloco launcher.exchange=allreduce {STREAMING} {CHAOS}"),
-        repetition(4, f"optimizer=ssp optimizer.bound=1 launcher.servers=2 {CHAOS}"),
-        repetition(4, f"optimizer=halos optimizer.period=3 {CHAOS}"),
-        repetition(4, f"optimizer=dpsgd {CHAOS}"),
-        repetition(4, f"optimizer=adpsgd {CHAOS}"),
+        (2, f"optimizer=diloco {STREAMING}"),
+        (2, f"optimizer=diloco launcher.exchange=allreduce {STREAMING} {CHAOS}"),
+        (4, f"optimizer=ssp optimizer.bound=1 launcher.servers=2 {CHAOS}"),
+        (4, f"optimizer=halos optimizer.period=3 {CHAOS}"),
+        (4, f"optimizer=dpsgd {CHAOS}"),
+        (4, f"optimizer=adpsgd {CHAOS}"),
     ],
 )
 @pytest.mark.shared_actors
@@ -81,9 +80,9 @@ def test_a_run_survives_a_killed_worker_and_resumes_after_a_signal(tmp_path, wor
     ("victim", "settings"),
     [
         ("RegionHost", "optimizer=halos optimizer.period=3"),
-        repetition("ServerHost", "optimizer=adag launcher.servers=2"),
-        repetition("CoordinatorHost", "optimizer=diloco launcher.exchange=allreduce"),
-        repetition("RegistryHost", "optimizer=dpsgd"),
+        ("ServerHost", "optimizer=adag launcher.servers=2"),
+        ("CoordinatorHost", "optimizer=diloco launcher.exchange=allreduce"),
+        ("RegistryHost", "optimizer=dpsgd"),
     ],
 )
 def test_a_killed_server_side_actor_is_restored(tmp_path, victim, settings):

@@ -32,6 +32,8 @@ from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
 from tests.marks import threads
 
+pytestmark = pytest.mark.slow
+
 TASK = ("launcher=ray", "model=booth", "dataset=none", "local=sgd", "workers=5", "steps=20", "optimizer.window=1")
 TASK += ("budget=per_worker",)  # so that the steps of each worker are known
 COMMITS = 20  # of each worker

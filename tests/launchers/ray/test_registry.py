@@ -57,6 +57,7 @@ class Registered:
         return [(e["update"], e["worker"], e["kind"], e["kept"]) for e in read_report(self.control).events]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("topology", "lost", "falls"),
     [("star", [0], True), ("star", [3], False), ("path", [1], True), ("path", [0, 1], False), ("ring", [2], False)],
@@ -89,6 +90,7 @@ def test_those_who_no_longer_reach_each_other_end_the_run(topology: str, lost: l
     asyncio.run(scene())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("handed_in", [False, True])
 def test_what_a_lost_worker_had_after_its_last_round_is_evaluated_if_it_is_known(handed_in: bool) -> None:
     async def scene() -> None:
@@ -150,6 +152,7 @@ def test_a_late_copy_of_a_message_by_value_changes_nothing() -> None:
     asyncio.run(scene())
 
 
+@pytest.mark.slow
 def test_a_meeting_after_the_end_does_not_count() -> None:
     run = Registered("optimizer=adpsgd", "topology=pairs", "stop.updates=1")
     for worker in range(4):

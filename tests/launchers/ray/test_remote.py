@@ -86,6 +86,7 @@ SERVERS = {  # the calls of each server of a run
 }
 
 
+@pytest.mark.slow
 def test_the_servers_of_every_mode_serve_exactly_the_declared_calls():
     modes = set()
     for overrides, calls in SERVERS.items():
@@ -100,6 +101,7 @@ def test_only_links_send_calls():
     assert senders == ["link.py"]
 
 
+@pytest.mark.slow
 def test_a_host_starts_without_jax():
     program = "import sys, distopt.launchers.ray.hosts.host; print('jax' in sys.modules or 'numpy' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", program], capture_output=True, text=True).stdout == "False\n"
@@ -137,6 +139,7 @@ async def call(api: Api) -> None:
 """
 
 
+@pytest.mark.slow
 def test_mypy_rejects_wrong_calls_and_wrong_implementations(tmp_path):
     (tmp_path / "program.py").write_text(PROGRAM)
     options = ["--config-file=", "--follow-imports=skip", "--ignore-missing-imports", f"--cache-dir={tmp_path}"]

@@ -20,7 +20,7 @@ RUN = ("run", "launcher=ray", "workers=2", "name=run", "epochs=null", "evaluate.
 BOOTH = (*RUN, "model=booth", "dataset=none", "local=sgd", "local.learning_rate=0.001", "optimizer=agn")
 SECRET = "a-secret-that-nobody-may-keep"
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.slow, pytest.mark.ray]
 
 
 def listening(processes: list[psutil.Process]) -> set[str]:

@@ -16,7 +16,7 @@ from tests.launchers.ray.replays import run_here
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.slow, pytest.mark.ray]
 
 TRAIN = (
     *("run", "launcher=ray", "workers=4", "launcher.workers_per_actor=2", "name=run", "model.hidden=[256]"),

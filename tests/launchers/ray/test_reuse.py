@@ -15,7 +15,7 @@ from distopt.launchers.ray.hosts import session
 from distopt.runner.sweep import Sweep
 from scripts.tools.processes import distopt as command
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.slow, pytest.mark.ray]
 
 SHORT = ["launcher=ray", "workers=2", "model.hidden=[8]", "epochs=1", "evaluate.points=2", "optimizer=averaging"]
 

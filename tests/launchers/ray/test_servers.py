@@ -10,7 +10,7 @@ from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete, staleness_from_order
 from tests.marks import threads
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.slow, pytest.mark.ray]
 
 SETTINGS = ["launcher=ray", "workers=3", "epochs=12", "evaluate.points=4", "optimizer.window=5", "model=logistic"]
 

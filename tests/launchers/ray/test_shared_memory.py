@@ -52,6 +52,7 @@ def test_the_payload_is_the_bytes_of_the_leaves(name: str) -> None:
     assert Wire(TREES[name]).payload_bytes == sum(leaf.nbytes for leaf in jax.tree.leaves(TREES[name]))
 
 
+@pytest.mark.slow
 def test_keys_for_random_numbers_travel_as_the_numbers_they_are_made_of() -> None:
     tree = {"key": jax.random.split(jax.random.key(3), 2), "x": np.arange(3, dtype=np.float32)}
     wire = Wire(jax.eval_shape(lambda: jax.tree.map(jnp.asarray, tree)))
@@ -118,6 +119,7 @@ def test_a_reply_stays_until_the_one_after_the_next(path: str) -> None:
     assert np.shares_memory(slots.get(DOWN, 1, 5), slots.get(DOWN, 1, 7))
 
 
+@pytest.mark.slow
 def test_two_processes_share_the_slots_also_after_the_file_is_gone(path: str) -> None:
     context = multiprocessing.get_context("spawn")
     ours, theirs = context.Pipe()
@@ -189,6 +191,7 @@ os.kill(os.getpid(), 9)
 """
 
 
+@pytest.mark.slow
 @needs_linux("/proc")
 def test_nothing_is_left_of_slots_that_are_abandoned() -> None:
     """As by a process that is killed before the others have opened them."""

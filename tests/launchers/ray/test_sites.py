@@ -34,6 +34,7 @@ def test_a_process_joins_its_group_without_proxy_and_persistent_cache(variables,
     update.assert_any_call("jax_enable_compilation_cache", False)
 
 
+@pytest.mark.slow
 def test_a_small_machine_starts_fewer_actors(monkeypatch):
     def check(free_bytes, *overrides):
         monkeypatch.setattr(local_cluster, "read_free_memory", lambda: int(free_bytes))
@@ -45,6 +46,7 @@ def test_a_small_machine_starts_fewer_actors(monkeypatch):
         check(2.1e9, "launcher.workers_per_actor=1")
 
 
+@pytest.mark.slow
 @pytest.mark.ray
 def test_a_local_cluster_keeps_nccl_on_loopback_and_offers_only_working_gpus(monkeypatch):
     monkeypatch.delenv("NCCL_SOCKET_IFNAME", raising=False)

@@ -13,7 +13,7 @@ from scripts.tools.processes import JOINED
 from tests.launchers.records import assert_complete
 
 WHY = unavailable()
-pytestmark = [pytest.mark.ray, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
+pytestmark = [pytest.mark.slow, pytest.mark.ray, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
 
 SCRIPT = Path(__file__).parents[3] / "docs" / "examples" / "cluster" / "slurm.sh"
 #: Each task sees the processes of its own host alone, as `ray stop` at the end would stop those of others, and has

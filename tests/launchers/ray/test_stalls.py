@@ -134,6 +134,7 @@ def jam_third_window(monkeypatch, jam):
     monkeypatch.setattr(WorkerLoop, "_compute_window", compute_or_jam)
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 def test_a_stalled_worker_is_warned_of_and_does_not_hold_up_a_stop(tmp_path, monkeypatch, jam):
     jam_third_window(monkeypatch, jam)
@@ -146,6 +147,7 @@ def test_a_stalled_worker_is_warned_of_and_does_not_hold_up_a_stop(tmp_path, mon
     same_center(run, distopt.run(f"{TASK} optimizer=diloco stop.updates=2", output=tmp_path))
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 def test_by_default_a_stall_ends_the_run_with_a_checkpoint(tmp_path, monkeypatch, jam):
     words = f"{TASK} optimizer=diloco"
@@ -157,6 +159,7 @@ def test_by_default_a_stall_ends_the_run_with_a_checkpoint(tmp_path, monkeypatch
     same_center(resumed, undisturbed)
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 def test_a_stalled_worker_can_be_replaced(tmp_path, monkeypatch, jam):
     words = f"{TASK} optimizer=diloco launcher.on_worker_loss=replace"
@@ -168,6 +171,7 @@ def test_a_stalled_worker_can_be_replaced(tmp_path, monkeypatch, jam):
     same_center(run, undisturbed)
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 def test_a_stuck_collective_on_stuck_devices_still_ends_with_a_model(tmp_path, monkeypatch, jam):
     """The survivor cannot upload its center, and no actor can evaluate."""

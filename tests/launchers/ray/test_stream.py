@@ -64,6 +64,7 @@ def test_arrays_of_every_kind_arrive_as_they_were(server):
     assert not sockets.warnings
 
 
+@pytest.mark.slow
 @needs_linux("/proc")
 def test_an_array_goes_from_scratch_file_to_scratch_file_without_being_resident(server, monkeypatch):
     monkeypatch.setattr(scratch, "PIECE", 2**20)
@@ -88,6 +89,7 @@ def test_a_full_disk_and_a_failed_call_are_errors_that_keep_the_stream(server, m
     assert (server.echo(2), server.link.retries) == (2, 0)
 
 
+@pytest.mark.slow
 def test_the_timeout_counts_silence_and_not_the_time_of_a_transfer_or_a_call(monkeypatch):
     fill = sockets.fill
 
@@ -223,6 +225,7 @@ def make_worker():
         yield lambda *arguments: RemoteWorker(resources, *arguments)
 
 
+@pytest.mark.slow
 def test_an_exchange_and_a_pull_take_one_round_trip_each(make_worker):
     worker = make_worker("downpour")
     assert [worker.commit(1), worker.commit(2)] == [[2, 2], [3, 3]]
@@ -234,6 +237,7 @@ def test_an_exchange_and_a_pull_take_one_round_trip_each(make_worker):
     assert [action for action, _ in groupby(puller.socket.actions)] == ["send", "wait"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("chaos", [None, {"seed": 1}])
 def test_what_a_broken_stream_has_lost_is_sent_again(make_worker, chaos):
     worker = make_worker("downpour", chaos)
@@ -244,6 +248,7 @@ def test_what_a_broken_stream_has_lost_is_sent_again(make_worker, chaos):
     assert worker.channel.link.over_ray == ["open_port"]
 
 
+@pytest.mark.slow
 def test_a_pull_on_a_broken_stream_is_repeated(make_worker):
     worker = make_worker("gem")
     worker.socket.is_broken = True

@@ -7,8 +7,9 @@ import pytest
 
 import distopt
 from tests.launchers.records import assert_complete, assert_same, center
-from tests.marks import repetition
 from tests.tasks.problems import Make, numbers, one_label, ratings, several_labels
+
+pytestmark = pytest.mark.slow
 
 REPEATED = ["worker", "staleness", "update", "steps", "loss", "commit_norm", "sequence"]
 
@@ -34,7 +35,7 @@ def smoothed(folder: Path) -> list[str]:
 
 
 @pytest.mark.threads
-@pytest.mark.parametrize("optimizer", ["adag", repetition("synchronous")])
+@pytest.mark.parametrize("optimizer", ["adag", "synchronous"])
 @pytest.mark.parametrize("make", [text, images, carried, smoothed, numbers, one_label, several_labels, ratings])
 def test_real_runs_are_repeated_to_the_bit(tmp_path: Path, make: Make, optimizer: str) -> None:
     common = [*make(tmp_path), "workers=2", "steps=6", "optimizer.window=2", "batch_size=8", "evaluate.points=1"]

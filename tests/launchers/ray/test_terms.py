@@ -14,7 +14,8 @@ from distopt.runs.results import Run
 from distopt.training.building import build
 from tests.launchers.ray.threads import command
 from tests.launchers.records import REPEATED, assert_same, center
-from tests.marks import repetition
+
+pytestmark = pytest.mark.slow
 
 BOOTH = ["model=booth", "dataset=none", "local=sgd", "local.learning_rate=0.002", "workers=4", "stop.updates=60"]
 UNEVEN = ["cluster.step.law=exponential", "cluster.step.spread=0.5", "evaluate.every=20"]
@@ -67,7 +68,7 @@ BUFFERS = {"fedbuff": "buffer=4", "rennala": "batch=4", "softsync": "splitting=2
 
 
 @pytest.mark.parametrize("end", ENDS)
-@pytest.mark.parametrize("name", ["fedbuff", repetition("rennala"), repetition("softsync")])
+@pytest.mark.parametrize("name", ["fedbuff", "rennala", "softsync"])
 def test_what_waits_at_the_end_is_applied(tmp_path: Path, name: str, end: str) -> None:
     """An update without commits, evaluated; the batched engine and a replay do what the single one does."""
     overrides = [*SMALL, *UNEVEN[:2], "workers=5", f"optimizer={name}", f"optimizer.{BUFFERS[name]}"]

@@ -19,7 +19,7 @@ from tests.launchers.ray.gossip import same_center
 from tests.launchers.ray.thread_group import replace_group
 from tests.launchers.ray.thread_nodes import spread_actors
 
-pytestmark = pytest.mark.threads
+pytestmark = [pytest.mark.slow, pytest.mark.threads]
 
 TASK = "workers=2 model.hidden=[1024] batch_size=4 local=adam steps=20 optimizer.window=2 evaluate.samples=4"
 BOTH_WAYS = ("bytes_up", "bytes_down")

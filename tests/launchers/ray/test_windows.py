@@ -8,7 +8,7 @@ import pytest
 import distopt
 from tests.launchers.records import assert_complete, assert_same
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.slow, pytest.mark.ray]
 
 SMALL = ["workers=3", "epochs=6", "model=logistic", "local=sgd", "optimizer.window=4", "evaluate.points=1"]
 SMALL += ["budget=per_worker"]  # so that the steps of each worker are known

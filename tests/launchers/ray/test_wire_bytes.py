@@ -10,6 +10,8 @@ from distopt.runs import results
 from scripts.tools.network import Network, unavailable
 from scripts.tools.observation import observe_run
 
+pytestmark = pytest.mark.slow
+
 WHY = unavailable()
 TASK = "workers=2 model.hidden=[512,512] batch_size=4 optimizer.window=2"
 BESIDE_THE_METHOD = "evaluate.every=4 evaluate.samples=4 checkpoint.seconds=3600"

@@ -21,7 +21,6 @@ from distopt.optimizers.ringmaster import ringmaster
 from distopt.rules import Commits, DistributedOptimizer, Window
 from distopt.testing import train
 from distopt.training.server.server import Server
-from tests.marks import repetition
 from tests.optimizers.compression.tools import METHODS, NOTHING, flat
 from tests.optimizers.exchanges import build_rules
 from tests.optimizers.tools import array, delivery
@@ -55,6 +54,7 @@ def send(method: Compressor, commits: list[Window]) -> tuple[np.ndarray, np.ndar
     return arrived, flat(state.error)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["bf16", "stochastic", "topk"])
 def test_what_was_sent_and_what_is_left_sum_up_exactly(name: str) -> None:
     commits = windows(40, whole=True)
@@ -63,6 +63,7 @@ def test_what_was_sent_and_what_is_left_sum_up_exactly(name: str) -> None:
     np.testing.assert_array_equal(arrived + left, sum(flat(window.end) for window in commits))
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("double")
 @pytest.mark.parametrize("name", METHODS)
 def test_no_method_loses_anything(name: str) -> None:
@@ -72,6 +73,7 @@ def test_no_method_loses_anything(name: str) -> None:
     np.testing.assert_allclose(arrived + left, sum(flat(window.end) for window in commits), rtol=0, atol=1e-13)
 
 
+@pytest.mark.slow
 def test_without_error_feedback_a_commit_is_encoded_as_it_is() -> None:
     rule = compressed(downpour(), METHODS["topk"], error_feedback=False).worker
     [window] = windows(1, whole=False)
@@ -81,6 +83,7 @@ def test_without_error_feedback_a_commit_is_encoded_as_it_is() -> None:
     assert state.error == ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["agn", "synchronous", "aeasgd", "easgd"])
 def test_a_method_that_leaves_nothing_out_changes_no_bit(name: str) -> None:
     settings = {"rho": 1.0, "elastic_learning_rate": 0.1} if "easgd" in name else {}
@@ -113,9 +116,10 @@ def exchange(optimizer: DistributedOptimizer, rounds: int) -> Iterator[tuple[Any
         yield center, list(workers)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("double")
 @pytest.mark.parametrize("name", METHODS)
-@pytest.mark.parametrize("factory", [aeasgd, repetition(easgd), repetition(partial(aeasgd, atomic=False))])
+@pytest.mark.parametrize("factory", [aeasgd, easgd, partial(aeasgd, atomic=False)])
 def test_an_elastic_exchange_moves_both_sides_by_the_same(name: str, factory: Any) -> None:
     rule = compressed(factory(rho=1.0, elastic_learning_rate=0.2), METHODS[name], error_feedback=True)
     seen = list(exchange(rule, 45))
@@ -125,6 +129,7 @@ def test_an_elastic_exchange_moves_both_sides_by_the_same(name: str, factory: An
     assert apart[-1] < 0.2 * apart[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "word"),
     [
@@ -195,6 +200,7 @@ def test_error_feedback_with_dropped_commits_warns(rule: dict[str, Any], feedbac
     assert sum("drops late commits" in warning for warning in found) == warned
 
 
+@pytest.mark.slow
 def test_what_a_dropped_commit_left_out_is_sent_by_the_next_one() -> None:
     """What the warning says: of 5 and 1 top-1 sends 5, which is dropped, and then 1, though there is nothing new."""
     top = apply(ringmaster(threshold=1, workers=2), {"name": "topk", "share": 1.0, "count": 1, "error_feedback": True})
@@ -207,6 +213,7 @@ def test_what_a_dropped_commit_left_out_is_sent_by_the_next_one() -> None:
     assert it.center.tolist() == [2, 1]
 
 
+@pytest.mark.slow
 def test_error_feedback_lets_top_1_find_the_minimum() -> None:
     method = apply(agn(), {"name": "topk", "share": 1.0, "count": 1, "error_feedback": True})
     plain = experiment("agn", window=3, workers=3)

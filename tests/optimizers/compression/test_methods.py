@@ -63,6 +63,7 @@ def test_places_beyond_65536_take_four_bytes() -> None:
     assert code.place.dtype == jnp.uint32
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "settings", "error"),
     [
@@ -80,6 +81,7 @@ def test_full_size_or_many_levels_give_back_what_was_put_in(name: str, settings:
     assert np.max(np.abs(flat(roundtrip(build({"name": name, **settings}), z)) - flat(z))) <= error
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", METHODS)
 def test_zeros_stay_zeros(name: str) -> None:
     assert not flat(roundtrip(METHODS[name], TREE)).any()
@@ -113,6 +115,7 @@ def test_errors_are_within_their_bounds() -> None:
     assert error["bf16"] < error["int8"] < error["qsgd"]
 
 
+@pytest.mark.slow
 def test_qsgd_is_unbiased_and_errs_as_little_as_its_bound_says() -> None:
     draws, levels, bucket = 5000, 3, 16
     method = build({"name": "qsgd", "levels": levels, "bucket": bucket})
@@ -125,6 +128,7 @@ def test_qsgd_is_unbiased_and_errs_as_little_as_its_bound_says() -> None:
     assert 0 < error < min(bucket / levels**2, bucket**0.5 / levels) * np.sum(exact**2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fraction", [0.001, 0.5, 0.999])
 def test_qsgd_rounds_up_with_the_exact_probability_and_each_number_by_itself(fraction: float) -> None:
     buckets = 100_000  # each of norm 1, with one level: a number is its own probability
@@ -135,6 +139,7 @@ def test_qsgd_rounds_up_with_the_exact_probability_and_each_number_by_itself(fra
     assert abs(np.cov(first, second)[0, 1]) < 0.003
 
 
+@pytest.mark.slow
 def test_qsgd_draws_by_its_key_alone() -> None:
     z = random(TREE)
     first, again, other = (flat(roundtrip(METHODS["qsgd"], z, seed)) for seed in (1, 1, 2))
@@ -142,6 +147,7 @@ def test_qsgd_draws_by_its_key_alone() -> None:
     assert (first != other).any()
 
 
+@pytest.mark.slow
 def test_stochastic_rounding_is_unbiased_and_takes_one_of_the_two_neighbors() -> None:
     draws, method = 5000, METHODS["stochastic"]
     z = random({"w": jnp.zeros((8, 5))})
@@ -155,6 +161,7 @@ def test_stochastic_rounding_is_unbiased_and_takes_one_of_the_two_neighbors() ->
     assert np.max(np.abs(nearest - exact) / (y.std(axis=0) / draws**0.5)) > 20, "the test would not see a bias"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rounding", ["nearest", "stochastic"])
 def test_what_is_a_bfloat16_already_stays_as_it_is(rounding: str) -> None:
     method, most = build({"name": "bf16", "rounding": rounding}), float(jnp.finfo(jnp.bfloat16).max)
@@ -165,12 +172,14 @@ def test_what_is_a_bfloat16_already_stays_as_it_is(rounding: str) -> None:
             assert flat(roundtrip(method, {"w": z}, key)).tobytes() == np.asarray(z).tobytes()
 
 
+@pytest.mark.slow
 def test_stochastic_rounding_keeps_every_nan() -> None:
     patterns = jnp.array([0x7FC00000, 0x7FFFFFFF, 0x7F800001, 0xFFFFFFFF], jnp.uint32)
     z = {"w": jax.lax.bitcast_convert_type(patterns, jnp.float32)}
     assert all(np.isnan(flat(roundtrip(METHODS["stochastic"], z, key))).all() for key in range(5))
 
 
+@pytest.mark.slow
 def test_stochastic_rounding_draws_by_its_key_alone() -> None:
     z = random(TREE)
     first, again, other = (flat(roundtrip(METHODS["stochastic"], z, seed)) for seed in (1, 1, 2))
@@ -178,6 +187,7 @@ def test_stochastic_rounding_draws_by_its_key_alone() -> None:
     assert (first != other).any()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rank", [2, 4])
 def test_powersgd_goes_on_after_zeros_as_if_nothing_had_been(rank: int) -> None:
     """The first rows are zero, as of pixels at the border: a Q of zeros would find no way out of them."""
@@ -200,12 +210,14 @@ def test_powersgd_goes_on_after_zeros_as_if_nothing_had_been(rank: int) -> None:
     np.testing.assert_allclose(decoded["between"][2:], [flat(z) for z in commits], atol=1e-4)
 
 
+@pytest.mark.slow
 def test_powersgd_finds_a_matrix_of_low_rank_at_once() -> None:
     rng = np.random.default_rng(0)
     z = matrix(rng.normal(size=(20, 2)) @ rng.normal(size=(2, 15)))
     np.testing.assert_allclose(flat(roundtrip(build({"name": "powersgd", "rank": 2}), z)), flat(z), atol=1e-4)
 
 
+@pytest.mark.slow
 def test_powersgd_nears_the_best_approximation_from_commit_to_commit() -> None:
     method, z = build({"name": "powersgd", "rank": 2}), random({"w": jnp.zeros((20, 15))})
     memory = method.init(z, jax.random.key(0))
@@ -217,6 +229,7 @@ def test_powersgd_nears_the_best_approximation_from_commit_to_commit() -> None:
     np.testing.assert_allclose(method.decode(code, z)["w"], best, atol=1e-2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [1, 3, 8, 16])
 def test_packed_numbers_are_unpacked(width: int) -> None:
     numbers = np.random.default_rng(0).integers(2**width, size=37)

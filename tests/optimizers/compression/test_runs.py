@@ -13,7 +13,6 @@ from distopt.optimizers.agn import agn
 from distopt.optimizers.compression import apply
 from distopt.rules import DistributedOptimizer
 from distopt.testing import check
-from tests.marks import repetition
 
 #: the logistic model on the digits: 640 weights and 10 biases
 SMALL = ["model=logistic", "local=sgd", "local.learning_rate=0.3", "workers=3", "epochs=2", "evaluate.points=2"]
@@ -24,17 +23,18 @@ def compressed_agn(*, method: str, **settings: Any) -> DistributedOptimizer:
     return apply(agn(), {"name": method, "error_feedback": True, **settings})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "settings",
     [
-        repetition({"method": "bf16"}),
-        repetition({"method": "bf16", "rounding": "stochastic"}),
-        repetition({"method": "int8"}),
+        {"method": "bf16"},
+        {"method": "bf16", "rounding": "stochastic"},
+        {"method": "int8"},
         {"method": "topk", "share": 0.5, "count": None},
-        repetition({"method": "sign"}),
+        {"method": "sign"},
         # Random numbers differ from worker to worker: with few levels it matters how workers are numbered.
-        repetition({"method": "qsgd", "levels": 32767, "bucket": 2}),
-        repetition({"method": "powersgd", "rank": 1}),
+        {"method": "qsgd", "levels": 32767, "bucket": 2},
+        {"method": "powersgd", "rank": 1},
     ],
     ids=lambda settings: settings.get("rounding", settings["method"]),
 )
@@ -42,12 +42,13 @@ def test_contract(settings: dict[str, Any]) -> None:
     check(compressed_agn, **settings)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "size"),
     [
         (["compression=topk", "compression.share=0.1"], 65 * (4 + 2)),
-        repetition(["compression=qsgd"], QSGD),
-        repetition(["compression=powersgd", "compression.rank=2"], 4 * 2 * (64 + 10) + 4 * 10),
+        (["compression=qsgd"], QSGD),
+        (["compression=powersgd", "compression.rank=2"], 4 * 2 * (64 + 10) + 4 * 10),
     ],
     ids=["topk", "qsgd", "powersgd"],
 )
@@ -64,6 +65,7 @@ def test_virtual_time_counts_the_bytes_of_the_code(tmp_path: Path, settings: lis
     assert loss[-1] < 0.95 * loss[0]
 
 
+@pytest.mark.slow
 def test_elastic_replies_are_the_smaller_ones(tmp_path: Path) -> None:
     overrides = ["launcher=sim", "optimizer=easgd", "optimizer.elastic_learning_rate=0.02", f"output={tmp_path}"]
     run = distopt.run([*overrides, *SMALL, "compression=int8"])

@@ -22,7 +22,6 @@ from distopt.optimizers.ringmaster import ringmaster
 from distopt.optimizers.synchronous import synchronous
 from distopt.rules import Commits, DistributedOptimizer, Result, Window
 from distopt.testing import check, train
-from tests.marks import repetition
 from tests.optimizers.compression.tools import METHODS, NOTHING, flat, random, roundtrip
 from tests.small import SGD, experiment
 
@@ -32,6 +31,7 @@ SCALED = {"name": "randomk", "share": 0.5, "count": None, "unbiased": True, "see
 TWO_PARTS: Any = {"count": 2, "pattern": "strided", "blend": 0.0, "overlap": 0}
 
 
+@pytest.mark.slow
 def test_workers_draw_the_same_places_in_the_same_commit_and_others_in_the_next() -> None:
     method = build({"name": "randomk", "share": 0.3, "count": None, "unbiased": False, "seed": 1})
     rule, one = compressed(downpour(), method, error_feedback=False).worker, random({"w": jnp.zeros(50)})
@@ -53,6 +53,7 @@ def test_workers_draw_the_same_places_in_the_same_commit_and_others_in_the_next(
     assert [each.sum() for each in places] == [15] * 6
 
 
+@pytest.mark.slow
 def test_random_places_are_unbiased_if_scaled() -> None:
     method = build({"name": "randomk", "share": 0.5, "count": None, "unbiased": True, "seed": 0})
     z = random({"w": jnp.zeros(4)})
@@ -64,6 +65,7 @@ def test_random_places_are_unbiased_if_scaled() -> None:
     assert np.max(np.abs(found.mean(axis=0) - flat(z)) / np.abs(flat(z))) < 0.25  # 3.5 standard errors
 
 
+@pytest.mark.slow
 def test_chosen_numbers_become_the_means_of_their_bins() -> None:
     """Of 12 numbers the 8 largest have σ = 5.4: bins are 8.1 wide, and the middle one, around 0, has −4 and 4."""
     z = {"w": jnp.array([5, 0.1, -5, 6, -0.2, -4, 4, 0.3, 5, -6, -5, 0.0])}
@@ -71,12 +73,14 @@ def test_chosen_numbers_become_the_means_of_their_bins() -> None:
     np.testing.assert_allclose(y, np.array([1, 0, -1, 1, 0, 0, 0, 0, 1, -1, -1, 0]) * 16 / 3, rtol=1e-6)
 
 
+@pytest.mark.slow
 def test_a_little_more_than_a_chunk_is_cut_into_equal_ones() -> None:
     method = build({"name": "sparse_loco", "chunk": 4096, "count": 64})
     z = {"w": jnp.zeros(4100).at[-4:].set(jnp.array([2.0, -2.0, 2.0, -2.0]))}
     np.testing.assert_allclose(flat(roundtrip(method, z))[-4:], [2, -2, 2, -2], rtol=1e-6)
 
 
+@pytest.mark.slow
 def test_what_is_left_out_fades() -> None:
     """e_T = Σ β^(T − t) (D_t − y_t)."""
     rule = compressed(downpour(), METHODS["topk"], error_feedback=0.5).worker
@@ -111,6 +115,7 @@ def descend(optimizer: DistributedOptimizer, steps: int) -> np.ndarray:
     return np.max(np.abs(center - (h * b).sum(axis=0) / h.sum(axis=0)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("momentum", [0.0, 0.5])
 def test_estimates_reach_the_common_minimum_where_error_feedback_stops(momentum: float) -> None:
     from distopt.optimizers import local
@@ -121,6 +126,7 @@ def test_estimates_reach_the_common_minimum_where_error_feedback_stops(momentum:
         assert descend(compressed(plain, top, error_feedback=True), 3000) > 1e-3
 
 
+@pytest.mark.slow
 def test_both_sides_know_the_same_of_each_worker() -> None:
     """Also after a worker has started over from the center."""
     rule = with_replies(downpour(), METHODS["int8"])
@@ -173,15 +179,16 @@ def thin(*, method: str, **settings: Any) -> DistributedOptimizer:
     return apply(agn(), {"name": method, "error_feedback": 0.9, **settings})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "settings",
     [
         {"method": "ef21_sgdm", "encoder": TOP, "momentum": 0.5},
         {"method": "both", "commits": TOP, "replies": {"name": "int8"}},
-        repetition({"method": "ef21", "encoder": TOP}),
-        repetition({"method": "randomk", "share": 0.5, "count": None, "unbiased": False, "seed": 0}),
+        {"method": "ef21", "encoder": TOP},
+        {"method": "randomk", "share": 0.5, "count": None, "unbiased": False, "seed": 0},
         # Two classes have opposite gradients: of a pair, rounding would decide which one is sent.
-        repetition({"method": "sparse_loco", "chunk": 4, "count": 4}),
+        {"method": "sparse_loco", "chunk": 4, "count": 4},
     ],
     ids=lambda settings: settings["method"],
 )
@@ -189,6 +196,7 @@ def test_contract(settings: dict[str, Any]) -> None:
     check(thin, **settings)
 
 
+@pytest.mark.slow
 def test_bytes_of_both_directions_are_those_of_the_codes(tmp_path: Path) -> None:
     overrides = ["launcher=sim", "optimizer=agn", "cluster=wan", f"output={tmp_path}", "model=logistic", "local=sgd"]
     overrides += ["workers=3", "epochs=1", "evaluate.points=1", "compression=both", "compression.commits.share=0.1"]
@@ -198,6 +206,7 @@ def test_bytes_of_both_directions_are_those_of_the_codes(tmp_path: Path) -> None
     np.testing.assert_allclose(single.commits["loss"], batched.commits["loss"], rtol=1e-3)
 
 
+@pytest.mark.slow
 def test_sparse_loco_without_loss_is_averaging() -> None:
     plain = experiment("averaging", window=3, workers=3, local=SGD)
     rule = compressed(diloco(learning_rate=1.0, momentum=0.0), build(TOP | {"share": 1.0}), error_feedback=0.95)

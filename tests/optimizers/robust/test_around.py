@@ -16,7 +16,6 @@ from distopt.rules import Commits, DistributedOptimizer
 from distopt.testing import train
 from distopt.training.checks import properties
 from distopt.training.plan.experiment import Experiment
-from tests.marks import repetition
 from tests.optimizers.exchanges import build_rules
 from tests.small import blobs, experiment
 
@@ -35,21 +34,22 @@ def losses(**top: Any) -> np.ndarray:
     return train(experiment("diloco", **given), islice(cycle(range(5)), 100)).losses
 
 
+@pytest.mark.slow
 def test_a_server_that_takes_the_mean_is_lost_to_one_of_five() -> None:
     honest, attacked = losses(), losses(attack=LIE)
     assert honest[-1] < 0.1 * honest[0]
     assert attacked[-1] > 1000 * attacked[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fold", [each for each in choices("fold") if each not in ("mean", "radial_directional")])
 def test_a_server_with_a_robust_fold_is_not(fold: str) -> None:
     found = losses(fold=group("fold", fold), attack=LIE)
     assert found[-1] < 0.2 * found[0]
 
 
-@pytest.mark.parametrize(
-    "optimizer", ["averaging", repetition("synchronous"), repetition("fedopt"), repetition("backup")]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("optimizer", ["averaging", "synchronous", "fedopt", "backup"])
 def test_other_rules_take_the_fold_for_the_mean(optimizer: str) -> None:
     config = validate(compose([f"optimizer={optimizer}", "fold=median", "workers=5"]))
     rules = {**config["optimizer"]}
@@ -83,6 +83,7 @@ def forged(attack: dict[str, Any], moves: Any, n: int = 5, keys: Any = None) -> 
     return np.asarray(seen[0]["x"])
 
 
+@pytest.mark.slow
 def test_what_attackers_send() -> None:
     moves = np.array([[7.0, 7], [1, 2], [2, 2], [3, 5], [9, 9]])
     found = forged({"name": "sign_flip", "attackers": [4, 0], "scale": 2.0}, moves)
@@ -104,6 +105,7 @@ def test_how_far_off_attackers_can_hide(n: int, m: int, z: float) -> None:
     assert robust.attacks.hidden(n, m) == pytest.approx(z, abs=1e-6)
 
 
+@pytest.mark.slow
 def test_who_learns_from_wrong_labels_learns_the_opposite() -> None:
     def trained(attack: dict[str, Any]) -> Experiment:
         logistic = {"name": "logistic", "l2": 0.0, "optimum": False}
@@ -133,6 +135,7 @@ REFUSED = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("overrides", "said"), REFUSED)
 def test_what_does_not_fit_is_refused_in_a_line(overrides: str, said: str) -> None:
     with pytest.raises(ConfigError) as error:
@@ -142,6 +145,7 @@ def test_what_does_not_fit_is_refused_in_a_line(overrides: str, said: str) -> No
     assert line.startswith(overrides.split(" ")[0])
 
 
+@pytest.mark.slow
 def test_compressed_replies_leave_messages_as_they_are() -> None:
     chosen = "optimizer=diloco fold=median attack=sign_flip attack.attackers=1 compression=both"
     validate(compose(f"{chosen} compression@compression.commits=none"))
@@ -149,6 +153,7 @@ def test_compressed_replies_leave_messages_as_they_are() -> None:
         validate(compose(chosen))
 
 
+@pytest.mark.slow
 def test_a_rule_that_needs_each_message_takes_no_fold() -> None:
     def spread(commits: Commits, state: Any, center: Any) -> Any:
         square = jax.tree.map(lambda m: m**2, commits.message)

@@ -9,6 +9,8 @@ import pytest
 
 from distopt.optimizers.robust import folds
 
+pytestmark = pytest.mark.slow
+
 KNOWN = [0.0, 1.0, 3.0, 4.5, 100.0]
 ALL: dict[str, dict[str, Any]] = {
     "median": {},

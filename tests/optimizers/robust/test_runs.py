@@ -3,12 +3,15 @@
 from pathlib import Path
 
 import numpy as np
+import pytest
 
 import distopt
 from distopt.report.comparison.compare import compare_runs
 from distopt.report.figures.attackers import attackers_figure
 from distopt.runs.results import Run
 from tests.launchers.records import assert_same
+
+pytestmark = pytest.mark.slow
 
 SMALL = ["optimizer=averaging", "workers=5", "epochs=2", "evaluate.points=2", "dataset=digits", "model=logistic"]
 LIARS = ["fold=trimmed_mean", "attack=noise", "attack.attackers=1"]

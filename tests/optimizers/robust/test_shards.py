@@ -26,6 +26,7 @@ def build(overrides):
     return building.build(configure(overrides))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scheme", ["iid", "label", "dirichlet", "pathological"])
 def test_honest_workers_have_the_partition_and_attackers_draw_from_all(scheme):
     experiment = build(f"{ATTACK} dataset.partition={scheme}")
@@ -38,6 +39,7 @@ def test_honest_workers_have_the_partition_and_attackers_draw_from_all(scheme):
     assert set(shards[0]) != set(shards[7])
 
 
+@pytest.mark.slow
 def test_attackers_change_neither_the_steps_nor_their_prediction():
     attacked = build(f"{ATTACK} dataset.partition=iid")
     assert attacked.budget.steps.tolist() == [build("").budget.steps.max()] * 10
@@ -46,6 +48,7 @@ def test_attackers_change_neither_the_steps_nor_their_prediction():
     assert [*map(len, predicted.problem.shards)] == [*map(len, attacked.problem.shards)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "overrides",
     ["attack=sign_flip attack.attackers=0", "attack=sign_flip attack.attackers=10"],

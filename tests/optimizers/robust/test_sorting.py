@@ -21,6 +21,7 @@ def test_the_network_sorts_and_no_row_is_twice_in_a_stage(q):
     np.testing.assert_array_equal(rows, expected)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("shape", "f"), [((65,), 32), ((66, 3, 401), 32), ((70, 1000), 17), ((65, 0), 3)])
 def test_many_rows_have_the_bits_of_a_plain_sort(monkeypatch, shape, f):
     leaf = np.random.default_rng(0).standard_normal(shape, np.float32)
@@ -30,6 +31,7 @@ def test_many_rows_have_the_bits_of_a_plain_sort(monkeypatch, shape, f):
     np.testing.assert_array_equal(means, jax.jit(partial(sorting.trim_and_average, f=f))(leaf))
 
 
+@pytest.mark.slow
 def test_a_cpu_never_takes_the_sort_of_xla():
     program = jax.jit(partial(sorting.trim_and_average, f=32)).lower(jnp.zeros((65, 100)))
     assert "stablehlo.sort" not in program.as_text()

@@ -20,6 +20,7 @@ def make(tmp_path, slopes, **facts):
     return tmp_path
 
 
+@pytest.mark.slow
 def test_rows_against_known_numbers(tmp_path):
     rows = compare([make(tmp_path, {"agn": [0.08, 0.08], "adag": [0.04, 0.04]})]).set_index("configuration")
     agn, adag = rows.loc["agn"], rows.loc["adag"]
@@ -58,6 +59,7 @@ def test_reference_that_is_not_there(tmp_path):
         compare([tmp_path], reference="dynsgd")
 
 
+@pytest.mark.slow
 def test_an_optimizer_on_several_workloads_is_the_reference_on_each(tmp_path):
     for workers in (4, 8):
         for name in ("agn", "adag"):
@@ -73,6 +75,7 @@ def test_an_optimizer_on_several_workloads_is_the_reference_on_each(tmp_path):
     assert compare([tmp_path]).equals(compare([tmp_path], reference="adag"))
 
 
+@pytest.mark.slow
 def test_optimizers_with_windows_of_their_own_are_compared_on_each_workload(tmp_path):
     for workers in (4, 8):
         for name, window in (("adag", 10), ("downpour", 5)):
@@ -85,6 +88,7 @@ def test_optimizers_with_windows_of_their_own_are_compared_on_each_workload(tmp_
         assert ("workers=4" in label) == ("workers=4" in base)
 
 
+@pytest.mark.slow
 def test_optimizers_with_windows_of_their_own_are_compared_in_a_sweep_over_learning_rates(tmp_path):
     for rate in (0.1, 0.01):
         for name, window in (("adag", 10), ("downpour", 5)):
@@ -100,6 +104,7 @@ def test_one_optimizer_is_compared_with_its_first_configuration(tmp_path):
     assert set(compare([tmp_path])["reference"]) == {"adag workers=4"}
 
 
+@pytest.mark.slow
 def test_intervals_over_seeds(tmp_path):
     slopes = {"agn": [0.06, 0.07, 0.08, 0.07, 0.07, 0.088], "adag": [0.05, 0.06, 0.06, 0.05, 0.04, 0.07]}
     agn = compare([make(tmp_path, slopes)], reference="adag").set_index("configuration").loc["agn"]
@@ -124,6 +129,7 @@ def test_a_single_seed_has_no_interval(tmp_path):
     assert rows["final"].notna().all()
 
 
+@pytest.mark.slow
 def test_different_seeds_are_compared_without_an_interval(tmp_path):
     make(tmp_path, {"agn": [0.08, 0.07]})
     for seed in (8, 9):
@@ -133,6 +139,7 @@ def test_different_seeds_are_compared_without_an_interval(tmp_path):
     assert np.isnan(agn[["te_area_low", "te_target_low", "difference", "p_value"]].astype(float)).all()
 
 
+@pytest.mark.slow
 def test_a_target_nobody_reaches(tmp_path):
     rows = compare([make(tmp_path, {"agn": [0.08, 0.07], "adag": [0.04, 0.04]})], target=0.99)
     assert rows["success_rate"].tolist() == [0, 0]
@@ -178,6 +185,7 @@ def test_an_analytic_function_is_compared_by_its_loss(tmp_path):
     assert (row["metric"], row["final"]) == ("train loss", pytest.approx(1))
 
 
+@pytest.mark.slow
 def test_matrix_is_antisymmetric_and_empty_between_groups(tmp_path):
     make(tmp_path, {"agn": [0.08, 0.06], "adag": [0.04, 0.05]})
     folders.write(tmp_path / "other", settings=folders.config("agn", batch_size=64))
@@ -217,6 +225,7 @@ def test_a_run_that_ends_at_an_infinite_loss_is_compared_in_silence(tmp_path):
     assert np.isnan(compare([tmp_path], metric="loss")["final_std"]).all()
 
 
+@pytest.mark.slow
 def test_a_run_without_evaluations_changes_neither_metric_nor_the_others(tmp_path):
     make(tmp_path / "runs", {"agn": [0.08, 0.06]})
     before = compare([tmp_path / "runs"])

@@ -19,6 +19,7 @@ def grid(tmp_path, plan) -> Comparison:
     return compare_runs([load(folder) for folder in sorted(tmp_path.iterdir())], target=0.8)
 
 
+@pytest.mark.slow
 def test_profiles_take_the_fastest_configuration_of_each_optimizer_on_each_workload(tmp_path):
     plan = {
         ("adag", 4, 10, 0.1): (8.0, 0.9),
@@ -39,6 +40,7 @@ def test_profiles_take_the_fastest_configuration_of_each_optimizer_on_each_workl
     assert table["settings"].tolist() == [2, 1]
 
 
+@pytest.mark.slow
 def test_windows_make_workloads_only_where_optimizers_ran_with_the_same(tmp_path):
     own = {("adag", 4, 10, 0.1): (4.0, 0.9), ("agn", 4, 10, 0.1): (2.0, 0.9), ("dynsgd", 4, 5, 0.1): (1.0, 0.9)}
     assert profiles(cells(grid(tmp_path / "own", own).parts)).costs.tolist() == [[4, 2, 1]]
@@ -54,6 +56,7 @@ def test_optimizers_without_a_server_race_with_those_that_have_one(tmp_path):
     assert (found.optimizers, found.costs.shape) == (["averaging", "dpsgd"], (1, 2))
 
 
+@pytest.mark.slow
 def test_only_workloads_that_all_ran_on_count(tmp_path):
     plan = {(name, n, 10, 0.1): (1.0, 0.9) for name in ("adag", "agn") for n in (4, 8)}
     table = grid(tmp_path, plan | {("aeasgd", 4, 10, 0.1): (0.5, 0.9)}).profile.set_index("optimizer")
@@ -67,6 +70,7 @@ def test_profile_without_a_shared_workload_is_empty(tmp_path):
     assert len(found.sensitivity) == 0
 
 
+@pytest.mark.slow
 def test_sensitivity_counts_what_is_close_to_the_best(tmp_path):
     finals = {(0.1, 10): 1.0, (0.1, 20): 0.996, (0.01, 10): 0.991, (0.01, 20): 0.5}
     plan = {("adag", 4, window, rate): (1.0, final) for (rate, window), final in finals.items()}
@@ -84,6 +88,7 @@ def test_a_setting_whose_runs_all_diverged_is_not_the_best(tmp_path):
     assert (row["best"], row["best_setting"], row["within_0.05"]) == (0.1, "learning_rate=0.1", 0.5)
 
 
+@pytest.mark.slow
 def test_each_number_of_workers_is_a_grid_of_its_own(tmp_path):
     plan = {("adag", n, 10, rate): (1.0, 0.9) for n in (4, 8) for rate in (0.1, 0.01)}
     found = grid(tmp_path, plan)
@@ -92,6 +97,7 @@ def test_each_number_of_workers_is_a_grid_of_its_own(tmp_path):
     assert [grid.values.to_dict("list") for grid in grids(each, rows)] == [{"local.learning_rate": [0.01, 0.1]}] * 2
 
 
+@pytest.mark.slow
 def test_metric_over_workers_and_windows_is_the_best_of_other_settings(tmp_path):
     plan = {("adag", n, w, 0.1): (1.0, n / 10) for n in (4, 8) for w in (5, 10)}
     plan |= {("adag", 4, 5, 0.01): (1.0, 0.95), ("agn", 4, 5, 0.1): (1.0, 0.5)}

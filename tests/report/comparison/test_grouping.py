@@ -1,3 +1,5 @@
+import pytest
+
 from distopt.analysis.comparison.experiment import caption
 from distopt.analysis.comparison.grouping import group
 from distopt.analysis.comparison.reference import resolved
@@ -17,6 +19,7 @@ def labels(found) -> list[list[str]]:
     return [[c.label for c in each.configurations] for each in found]
 
 
+@pytest.mark.slow
 def test_seeds_of_one_configuration_are_taken_together(tmp_path):
     found = group(runs(tmp_path, *(folders.config("agn", seed=s, name=f"n{s}", output=f"o{s}") for s in (2, 0, 1))))
     ((configuration,),) = [each.configurations for each in found]
@@ -24,12 +27,14 @@ def test_seeds_of_one_configuration_are_taken_together(tmp_path):
     assert configuration.label == "agn"
 
 
+@pytest.mark.slow
 def test_labels_show_only_what_differs_sorted_by_size(tmp_path):
     windows = [{"optimizer": {"name": "agn", "window": window, "gamma": 1.0}} for window in (20, 5, 10)]
     settings = [folders.config() | window for window in windows] + [folders.config("downpour")]
     assert labels(group(runs(tmp_path, *settings))) == [["agn window=5", "agn window=10", "agn window=20", "downpour"]]
 
 
+@pytest.mark.slow
 def test_settings_of_one_name_keep_their_group_in_all_labels(tmp_path):
     rates = [folders.config(local={"name": "sgd", "learning_rate": rate}) for rate in (0.1, 0.2)]
     (found,) = labels(group(runs(tmp_path / "one", *rates)))
@@ -57,12 +62,14 @@ def test_a_whole_number_is_the_same_with_a_point(tmp_path):
     assert labels(found) == [["adag"]]
 
 
+@pytest.mark.slow
 def test_how_a_run_is_kept_and_watched_is_no_difference(tmp_path):
     watched = [{}, {"checkpoint": {"every": None, "seconds": 60}}, {"trackers_output": "/tmp/tb"}, {"resume": "a"}]
     found = group(runs(tmp_path, *(folders.config(seed=i, **each) for i, each in enumerate(watched))))
     assert labels(found) == [["adag"]]
 
 
+@pytest.mark.slow
 def test_what_cannot_be_compared_is_kept_apart_and_named(tmp_path):
     settings = [folders.config("agn"), folders.config("adag"), folders.config("agn", batch_size=64)]
     found = group(runs(tmp_path, *settings))
@@ -76,12 +83,14 @@ def test_clocks_are_kept_apart(tmp_path):
     assert {each.name for each in group(virtual + wall)} == {"clock=virtual", "clock=wall"}
 
 
+@pytest.mark.slow
 def test_the_virtual_cluster_does_not_tell_wall_clock_runs_apart(tmp_path):
     settings = [folders.config(seed=s, cluster={"name": name}) for s, name in enumerate(("wan", "nvlink"))]
     assert labels(group(runs(tmp_path / "w", *settings, clock="wall"))) == [["adag"]]
     assert labels(group(runs(tmp_path / "v", *settings))) == [["adag cluster=nvlink", "adag cluster=wan"]]
 
 
+@pytest.mark.slow
 def test_status_of_several_runs(tmp_path):
     done = runs(tmp_path / "d", folders.config(seed=0), folders.config(seed=1))
     failed = runs(tmp_path / "f", folders.config(seed=2), status="failed")
@@ -119,6 +128,7 @@ def taught(folder, own: bool, settings: str = "0123456789"):
     return found
 
 
+@pytest.mark.slow
 def test_students_of_one_teacher_repeat_each_other_and_so_do_those_of_teachers_of_their_own_seed(tmp_path):
     alone = runs(tmp_path / "alone", folders.config())
     one = taught(tmp_path / "one", own=False)
@@ -127,6 +137,7 @@ def test_students_of_one_teacher_repeat_each_other_and_so_do_those_of_teachers_o
     assert labels(group(own + alone)) == [["adag teacher=ensemble@01234567", "adag teacher=null"]]
 
 
+@pytest.mark.slow
 def test_students_of_different_teachers_are_kept_apart(tmp_path):
     mixed = taught(tmp_path / "a", own=True) + taught(tmp_path / "b", own=True, settings="9876543210")
     assert labels(group(mixed)) == [["adag teacher=ensemble@01234567", "adag teacher=ensemble@98765432"]]
@@ -139,6 +150,7 @@ def test_how_to_learn_from_a_teacher_is_no_difference_without_one(tmp_path):
     ) == [["adag"]]
 
 
+@pytest.mark.slow
 def test_files_count_by_content_and_are_shown_by_name(tmp_path):
     def on(name, digest, optimizer):
         settings = folders.config(optimizer, dataset={"name": "csv", "file": f"/data/{name}"})
@@ -149,6 +161,7 @@ def test_files_count_by_content_and_are_shown_by_name(tmp_path):
     assert [each.name for each in found] == ["file=a.csv@11111111", "file=c.csv@22222222"]
 
 
+@pytest.mark.slow
 def test_files_of_optimizers_are_labelled_without_folders_unless_these_differ(tmp_path):
     names = "/my work/inner.py:lion", "/a/same.py:f", "/b/same.py:f"
     every = runs(tmp_path, *(folders.config(local={"name": name}) for name in names))

@@ -11,6 +11,8 @@ from distopt.report.figures import momenta
 from distopt.runs.results import load_all
 from scripts.tools import folders
 
+pytestmark = pytest.mark.slow
+
 QUADRATIC = {"name": "quadratic", "start": [1.0, 1.0], "curvatures": [0.5, 1.0], "noise": 0.0}
 MOMENTUM, RATE = 0.6, 0.05
 

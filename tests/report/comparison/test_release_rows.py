@@ -8,6 +8,8 @@ import distopt
 from distopt.cli import main
 from scripts.tools import folders
 
+pytestmark = pytest.mark.slow
+
 CAVEAT = "The runs are of several releases (0.1, 0.9, 0.10); the changelog says"
 
 

@@ -40,6 +40,7 @@ def reasons(root: Path) -> list[tuple[str, str]]:
     return sorted((one.run.folder.name, one.reason) for one in found)
 
 
+@pytest.mark.slow
 def test_a_run_made_again_in_virtual_time_is_no_second_seed(tmp_path: Path) -> None:
     for i in range(3):
         write(tmp_path / f"run{i}", "agn", seed=0, minute=i)
@@ -49,6 +50,7 @@ def test_a_run_made_again_in_virtual_time_is_no_second_seed(tmp_path: Path) -> N
     assert reasons(tmp_path) == [("run0", "repeated in virtual time"), ("run1", "repeated in virtual time")]
 
 
+@pytest.mark.slow
 def test_runs_on_the_wall_clock_are_repetitions_but_copies_are_not(tmp_path: Path) -> None:
     for i in range(2):
         write(tmp_path / f"run{i}", "agn", seed=0, minute=i, clock="wall")
@@ -58,6 +60,7 @@ def test_runs_on_the_wall_clock_are_repetitions_but_copies_are_not(tmp_path: Pat
     assert [reason for _, reason in reasons(tmp_path)] == ["a copy"]
 
 
+@pytest.mark.slow
 def test_repetitions_on_the_wall_clock_enter_intervals_as_the_mean_of_their_seed(tmp_path: Path) -> None:
     """Seed 0 ran three times: the interval is over two seeds, and the mean is not that of the four runs."""
     finals = {(0, 1): 0.5, (0, 2): 0.6, (0, 3): 1.0, (1, 4): 0.9}
@@ -110,6 +113,7 @@ def test_other_code_and_other_data_are_told_apart(tmp_path: Path) -> None:
     assert [each["dataset.file"].partition("@")[2] for each in setting] == ["11111111", "22222222"]
 
 
+@pytest.mark.slow
 def test_the_newest_run_of_each_version_of_the_code_counts(tmp_path: Path) -> None:
     for minute, code in enumerate(["aa", "aa", "bb"]):
         write(tmp_path / str(minute), "agn", seed=0, minute=minute, code=code)
@@ -140,6 +144,7 @@ def test_data_without_a_file_are_told_apart_by_their_samples(tmp_path: Path) -> 
     assert sorted(each.name for each in groups) == ["content=@11111111", "content=@22222222"]
 
 
+@pytest.mark.slow
 @settings(max_examples=20, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(data=st.data())
 def test_copies_names_order_and_unfinished_attempts_change_nothing(

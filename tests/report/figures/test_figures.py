@@ -61,6 +61,7 @@ def configurations(tmp_path, **tables):
     return group(runs)[0].configurations
 
 
+@pytest.mark.slow
 def test_scaling_has_a_curve_per_optimizer_and_the_line_of_linear_speed_up(found):
     (part,) = found.parts
     figure = scaling_figure(*part)
@@ -74,6 +75,7 @@ def test_scaling_has_a_curve_per_optimizer_and_the_line_of_linear_speed_up(found
     assert [text.get_text() for text in figure.legends[0].get_texts()] == ["ADAG", "AGN", "linear"]
 
 
+@pytest.mark.slow
 def test_a_baseline_with_one_number_of_workers_is_no_part_of_the_scaling(found, tmp_path):
     alone = load(folders.write(tmp_path / "one", settings=folders.config("sequential", workers=1)))
     (part,) = compare_runs([*found.groups[0].runs, alone], target=0.7).parts
@@ -89,6 +91,7 @@ def test_a_run_that_was_never_evaluated_has_no_figure(tmp_path):
     assert convergence_figure(group([run])[0].configurations) is None
 
 
+@pytest.mark.slow
 def test_scaling_where_the_target_is_not_reached(found):
     (each, rows) = found.parts[0]
     late = rows.assign(time_to_hold_s=np.where(each_workers(each) == 2, np.inf, rows["time_to_hold_s"]))
@@ -99,6 +102,7 @@ def test_scaling_where_the_target_is_not_reached(found):
     assert sum(len(line.get_xdata()) for line in crosses) == 2
 
 
+@pytest.mark.slow
 def test_scaling_where_nobody_arrives_or_everybody_at_once(found, tmp_path):
     (each, rows) = found.parts[0]
     never, at_once = ({f"time_to_hold_s{end}": x for end in ("", "_low", "_high")} for x in (np.inf, 0.0))
@@ -110,6 +114,7 @@ def each_workers(each) -> np.ndarray:
     return np.array([c.runs[0].config["workers"] for c in each.configurations])
 
 
+@pytest.mark.slow
 def test_maps_over_workers_and_windows(found):
     (part,) = found.parts
     figure = grid_figure(*part)
@@ -123,6 +128,7 @@ def test_maps_over_workers_and_windows(found):
     assert title == "ADAG − AGN"  # the reference of the comparison
 
 
+@pytest.mark.slow
 def test_an_infinite_value_does_not_decide_the_colours_of_a_map(found):
     ((each, rows),) = found.parts
     final = rows["final"].where(rows["configuration"] != "agn window=5 workers=2", np.inf)
@@ -130,6 +136,7 @@ def test_an_infinite_value_does_not_decide_the_colours_of_a_map(found):
     assert np.isfinite(image.get_clim()).all()
 
 
+@pytest.mark.slow
 def test_losses_over_decades_are_compared_by_their_ratio(found):
     ((each, rows),) = found.parts
     steep = rows.assign(final=np.where(rows["configuration"].str.startswith("agn"), 2e-7, 5e-4), better="lower")
@@ -139,6 +146,7 @@ def test_losses_over_decades_are_compared_by_their_ratio(found):
     assert {text.get_text() for text in ratios.texts} == {"2.5e+03"}
 
 
+@pytest.mark.slow
 def test_profile_and_sensitivity(found):
     every = found.groups[0].configurations
     axes = profile_figure(profiles(cells(found.parts)), every).axes[0]
@@ -150,6 +158,7 @@ def test_profile_and_sensitivity(found):
     assert len(windows.containers) == 6  # two optimizers, three numbers of workers
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("draw", "column"), [(sensitivity_figure, "final"), (momentum_figure, "implicit_momentum")])
 def test_wide_intervals_stay_in_the_frame(found, draw, column):
     ((each, rows),) = found.parts
@@ -160,6 +169,7 @@ def test_wide_intervals_stay_in_the_frame(found, draw, column):
     assert 9.8 < top < 11
 
 
+@pytest.mark.slow
 def test_sensitivity_shows_whole_intervals_of_almost_equal_values_and_a_steep_loss_on_a_logarithmic_axis(found):
     ((each, rows),) = found.parts
     equal = rows.assign(final=0.9, final_low=0.88, final_high=0.92)
@@ -172,6 +182,7 @@ def test_sensitivity_shows_whole_intervals_of_almost_equal_values_and_a_steep_lo
     assert axes.get_ylim()[0] > 1e-7
 
 
+@pytest.mark.slow
 def test_worse_settings_that_are_not_drawn_leave_the_range_over_attackers(tmp_path):
     for count in (0, 1):
         for rate in (0.1, 10.0):
@@ -191,6 +202,7 @@ def test_one_configuration_has_none_of_the_figures_over_a_grid(tmp_path):
     assert profile_figure(profiles(cells(found.parts)), found.groups[0].configurations) is None
 
 
+@pytest.mark.slow
 def test_many_configurations_of_few_methods_are_all_drawn(found, tmp_path):
     runs = [run for each in found.groups for run in each.runs]
     assert len(found.rows) > MANY
@@ -202,6 +214,7 @@ def test_many_configurations_of_few_methods_are_all_drawn(found, tmp_path):
     assert "EASGD" in (tmp_path / "convergence_updates.svg").read_text()
 
 
+@pytest.mark.slow
 def test_distance_is_a_cumulative_share(tmp_path):
     axes = distance_figure(configurations(tmp_path)).axes[0]
     assert [line.get_label() for line in axes.lines] == ["adag", "agn"]
@@ -212,6 +225,7 @@ def test_distance_is_a_cumulative_share(tmp_path):
     assert distance_figure(still) is None
 
 
+@pytest.mark.slow
 def test_remarks_in_a_legend_take_nothing_from_the_panel(tmp_path):
     for i, name in enumerate(("adag", "averaging", "dana", "dcasgd", "downpour", "dynsgd", "easgd", "synchronous")):
         rows = folders.commits()
@@ -222,6 +236,7 @@ def test_remarks_in_a_legend_take_nothing_from_the_panel(tmp_path):
     assert figure.axes[0].get_position().height * figure.get_figheight() > 1.5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "draw", [convergence_figure, distance_figure, exchanges_figure, factors_figure, staleness_figure, timeline_figure]
 )
@@ -240,6 +255,7 @@ def test_long_labels_are_seen_whole_and_leave_room_for_the_panels(draw, tmp_path
     assert seen.x1 < figure.get_figwidth() + 0.05
 
 
+@pytest.mark.slow
 def test_a_map_of_all_pairs_numbers_its_columns_where_labels_are_long(tmp_path):
     short = configurations(tmp_path)
     long = [replace(each, label=each.label.add_settings(MANY_SETTINGS)) for each in short]
@@ -248,6 +264,7 @@ def test_a_map_of_all_pairs_numbers_its_columns_where_labels_are_long(tmp_path):
     assert [tick.get_text()[:7] for tick in axes.get_yticklabels()] == ["1: ADAG", "2: AGN "]
 
 
+@pytest.mark.slow
 def test_staleness_tells_the_mean_of_workers_that_never_wait_only_where_there_is_one(tmp_path):
     note, rows = "dotted: workers − 1", folders.commits()
     assert note in staleness_figure(configurations(tmp_path / "server")).get_supxlabel()
@@ -256,6 +273,7 @@ def test_staleness_tells_the_mean_of_workers_that_never_wait_only_where_there_is
     assert note not in figure.get_supxlabel()
 
 
+@pytest.mark.slow
 def test_staleness_has_no_panel_without_a_stale_commit(tmp_path):
     fresh, _ = configurations(tmp_path / "fresh", commit_rows=folders.commits().assign(staleness=0))
     _, stale = configurations(tmp_path / "stale")
@@ -265,6 +283,7 @@ def test_staleness_has_no_panel_without_a_stale_commit(tmp_path):
     assert "no stale commit: ADAG" in figure.get_supxlabel()
 
 
+@pytest.mark.slow
 def test_factors_over_time(tmp_path):
     commits = folders.commits(updates=120)
     assert factors_figure(configurations(tmp_path / "none")) is None
@@ -294,6 +313,7 @@ def test_a_worker_that_computes_during_exchanges_waits_within_its_windows():
     assert exchange.tolist() == [[3.625, 0.375]]
 
 
+@pytest.mark.slow
 def test_timeline_has_a_panel_per_configuration_and_a_row_per_worker(tmp_path):
     figure = timeline_figure(configurations(tmp_path))
     assert [axes.get_title(loc="left") for axes in figure.axes] == ["ADAG", "AGN"]
@@ -344,6 +364,7 @@ def networks(tmp_path_factory) -> Comparison:
     return compare_runs([load(each) for each in sorted(folder.iterdir())], target=0.7)
 
 
+@pytest.mark.slow
 def test_time_over_bandwidth_has_a_panel_per_number_of_workers_and_a_curve_per_pattern(networks):
     (part,) = networks.parts
     figure = bandwidth_figure(*part)
@@ -357,6 +378,7 @@ def test_time_over_bandwidth_has_a_panel_per_number_of_workers_and_a_curve_per_p
     assert [text.get_text() for text in figure.legends[0].get_texts()] == ["Local SGD, ring", "Local SGD, server"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("draw", "runs"), [(scaling_figure, "found"), (bandwidth_figure, "networks")])
 def test_finite_intervals_fit_into_the_panel_and_infinite_ones_do_not_set_its_range(draw, runs, request):
     ((each, rows),) = request.getfixturevalue(runs).parts
@@ -367,6 +389,7 @@ def test_finite_intervals_fit_into_the_panel_and_infinite_ones_do_not_set_its_ra
     assert times.max() < top < 100 * times.max()
 
 
+@pytest.mark.slow
 def test_two_bandwidths_make_no_curve_and_a_missed_target_a_cross(networks):
     (each, rows) = networks.parts[0]
     alone = group([c.runs[0] for c in each.configurations if c.optimizer == "agn"])[0]
@@ -377,6 +400,7 @@ def test_two_bandwidths_make_no_curve_and_a_missed_target_a_cross(networks):
     assert sum(len(line.get_xdata()) for line in crosses) == 6
 
 
+@pytest.mark.slow
 def test_exchanges_have_bars_of_what_is_hidden_and_of_what_is_not(tmp_path):
     rows = folders.commits()
     assert exchanges_figure(configurations(tmp_path / "plain")) is None

@@ -49,6 +49,7 @@ def test_titles_are_capitalized_unless_they_are_the_users():
     assert names.name_contender("averaging", in_sentence=True) == "local SGD"
 
 
+@pytest.mark.slow
 def test_the_overview_has_each_contender_at_its_best_setting_and_a_thick_leader(swept):
     overview, every = distopt.plot(swept, names=["overview", "convergence_time"], split="validation").values()
     assert read_legend(overview) == ["ADAG", "Local SGD"]
@@ -62,6 +63,7 @@ def test_the_overview_has_each_contender_at_its_best_setting_and_a_thick_leader(
             assert (line.get_color(), line.get_marker()) == (best.get_color(), best.get_marker())
 
 
+@pytest.mark.slow
 def test_a_contender_has_one_colour_in_all_figures(tmp_path):
     for fold, workers, rate in product(("mean", "krum"), (2, 3, 4), (1, 2)):
         write_run(tmp_path, "synchronous", arrival_s=4 * rate, rate=rate, workers=workers, fold={"name": fold})
@@ -84,6 +86,7 @@ def test_lines_of_one_colour_do_not_differ_only_by_a_circle_and_a_polygon_that_l
         assert sum(look.marker in "oph" for look in looks) <= 1, name
 
 
+@pytest.mark.slow
 def test_groups_are_panels_of_one_overview(tmp_path):
     for name, batch_size in product(("adag", "agn"), (4, 64)):
         write_run(tmp_path, name, batch_size=batch_size)
@@ -91,6 +94,7 @@ def test_groups_are_panels_of_one_overview(tmp_path):
     assert {axes.get_title("left") for axes in figure.axes} == {"Small", "batch size 64"}
 
 
+@pytest.mark.slow
 def test_of_many_contenders_the_overview_has_the_best(tmp_path):
     for rate in range(1, 15):
         write_run(tmp_path, "agn", arrival_s=15 - rate, rate=rate)
@@ -99,6 +103,7 @@ def test_of_many_contenders_the_overview_has_the_best(tmp_path):
     assert "the 12 best of 14 contenders" in figure.get_supxlabel()
 
 
+@pytest.mark.slow
 def test_any_heading_is_renamed_by_its_text(swept):
     labels = {"Local SGD": "Ours", "fraction of workloads": "Share"}
     figure = distopt.plot(swept, names="profile", labels=labels)["profile"]
@@ -107,6 +112,7 @@ def test_any_heading_is_renamed_by_its_text(swept):
         distopt.plot(swept, x="workers", labels={"fraction": "Share"})
 
 
+@pytest.mark.slow
 def test_a_run_keeps_the_title_of_the_users_optimizer(tmp_path):
     @distopt.titled("my $method$")
     def mine():

@@ -56,6 +56,7 @@ def read_lines(figure):
     return {label: dict(zip(*np.asarray(line.get_data(), float), strict=True)) for label, line in lines.items()}
 
 
+@pytest.mark.slow
 def test_the_final_metric_over_a_setting_has_its_interval_and_a_baseline(sweep):
     figures = distopt.plot(sweep, x="factor")
     assert list(figures) == ["accuracy_over_optimizer-factor"]
@@ -70,6 +71,7 @@ def test_the_final_metric_over_a_setting_has_its_interval_and_a_baseline(sweep):
     assert plot_one(sweep, x="factor", xscale="linear", yscale="log").axes[0].get_xscale() == "linear"
 
 
+@pytest.mark.slow
 def test_each_metric_gets_its_own_figure(sweep):
     metrics = ["accuracy", "loss", "time_to_target_s", "spread"]
     figures = distopt.plot(sweep, x="optimizer.factor", metric=metrics, target=0.65)
@@ -81,6 +83,7 @@ def test_each_metric_gets_its_own_figure(sweep):
     assert [list(line.get_xdata()) for line in crosses] == [[0.5]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("x", "per_update"), [("time", 0.1), ("samples", 320), ("bytes", 4000), ("bytes_up", 1000)])
 def test_a_logged_quantity_is_drawn_over_progress(sweep, x, per_update):
     figure = plot_one(sweep, x=x, metric="spread", names=f"convergence_{x}")
@@ -90,12 +93,14 @@ def test_a_logged_quantity_is_drawn_over_progress(sweep, x, per_update):
     assert "without values: DiLoCo" in figure.get_supxlabel()
 
 
+@pytest.mark.slow
 def test_many_updates_of_a_logged_quantity_are_averaged(tmp_path):
     folders.write(tmp_path / "run", commit_rows=folders.commits(updates=1000).assign(spread=np.arange(1000.0)))
     (line,) = plot_one(tmp_path, x="updates", metric="spread", names="convergence_updates").axes[0].lines
     np.testing.assert_allclose(line.get_xydata(), [[last, last - 1.5] for last in range(2, 1001, 2)])
 
 
+@pytest.mark.slow
 def test_tokens_are_samples_times_their_length_and_axes_can_be_logarithmic(tmp_path):
     write_run(tmp_path, {"name": "adag"}, 0.5, facts={"kind": "tokens", "shape": [64]})
     options = {"xscale": "log", "yscale": "log", "split": "validation", "names": "convergence_tokens"}
@@ -104,6 +109,7 @@ def test_tokens_are_samples_times_their_length_and_axes_can_be_logarithmic(tmp_p
     assert (axes.get_xscale(), axes.get_yscale()) == ("log", "log")
 
 
+@pytest.mark.slow
 def test_groups_that_differ_only_in_the_setting_share_a_figure_and_need_one_target(tmp_path):
     for batch_size, final in {16: 0.9, 64: 0.5}.items():
         write_run(tmp_path, {"name": "adag"}, final, batch_size=batch_size)
@@ -114,6 +120,7 @@ def test_groups_that_differ_only_in_the_setting_share_a_figure_and_need_one_targ
     assert read_lines(timed) == {"adag": {16: 10, 64: 20}}
 
 
+@pytest.mark.slow
 def test_other_settings_make_lines_unless_they_follow_the_axis(tmp_path):
     for workers in (2, 4):
         for window in (5, 10):
@@ -123,6 +130,7 @@ def test_other_settings_make_lines_unless_they_follow_the_axis(tmp_path):
     assert "changes with it: gamma" in figure.get_supxlabel()
 
 
+@pytest.mark.slow
 def test_an_edit_of_the_method_between_two_values_is_named(tmp_path):
     for factor in (1, 2):
         facts = {"contents": {"optimizer.name": f"version{factor}"}}
@@ -130,6 +138,7 @@ def test_an_edit_of_the_method_between_two_values_is_named(tmp_path):
     assert "changes with it: code" in plot_one(tmp_path, x="factor").get_supxlabel()
 
 
+@pytest.mark.slow
 def test_too_many_lines_become_the_best_of_each_optimizer(tmp_path):
     for workers in (2, 4):
         for window in range(1, MANY + 2):
@@ -138,6 +147,7 @@ def test_too_many_lines_become_the_best_of_each_optimizer(tmp_path):
     assert read_lines(plot_one(tmp_path, x="workers", metric="loss")) == {"adag": pytest.approx({2: 0.1, 4: 0.1})}
 
 
+@pytest.mark.slow
 def test_words_are_not_joined_and_a_diverged_setting_is_a_cross(tmp_path):
     write_run(tmp_path, {"name": "mine", "form": "norm"}, 0.7)
     write_run(tmp_path, {"name": "mine", "form": "sign"}, 0.1, status="diverged")
@@ -148,6 +158,7 @@ def test_words_are_not_joined_and_a_diverged_setting_is_a_cross(tmp_path):
     assert "×: no value, diverged" in figure.get_supxlabel()
 
 
+@pytest.mark.slow
 def test_null_is_a_value_beside_one_number_and_a_baseline_beside_several(tmp_path):
     for clip, final in {None: 0.3, 1: 0.5}.items():
         write_run(tmp_path, {"name": "mine", "clip": clip}, final)
@@ -158,6 +169,7 @@ def test_null_is_a_value_beside_one_number_and_a_baseline_beside_several(tmp_pat
     assert [text.get_text() for text in figure.legends[0].get_texts()] == ["No clip", "mine"]
 
 
+@pytest.mark.slow
 def test_a_swept_budget_is_an_axis_of_both_kinds(tmp_path):
     for epochs in (1, 2):
         write_run(tmp_path, {"name": "adag"}, epochs / 4, epochs=epochs)
@@ -165,6 +177,7 @@ def test_a_swept_budget_is_an_axis_of_both_kinds(tmp_path):
     assert read_lines(figures["accuracy_over_epochs"]) == {"adag": {1: 0.25, 2: 0.5}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "problem"),
     [
@@ -182,6 +195,7 @@ def test_what_cannot_be_drawn_is_refused(sweep, options, problem):
         distopt.plot(sweep, **options)
 
 
+@pytest.mark.slow
 def test_sensitivity_covers_the_users_own_setting(sweep, capsys):
     assert read_lines(plot_one(sweep, names="sensitivity")) == {"mine": pytest.approx({0.5: 0.61, 1: 0.81, 2: 0.71})}
     assert cli.main(["compare", str(sweep), "--table", "sensitivity", "--format", "csv"]) == 0
@@ -189,6 +203,7 @@ def test_sensitivity_covers_the_users_own_setting(sweep, capsys):
     assert (row["optimizer"], row["settings"], row["best_setting"]) == ("mine", 3, "factor=1")
 
 
+@pytest.mark.slow
 def test_of_many_grids_sensitivity_shows_each_optimizers_best(tmp_path):
     for workers in range(1, 10):
         for window in (5, 10):
@@ -208,6 +223,7 @@ def test_a_short_name_of_two_settings_is_refused():
     assert find_setting("workers", {"workers": [], "cluster.stragglers.workers": []}) == "workers"
 
 
+@pytest.mark.slow
 def test_tables_have_a_column_for_each_setting_that_varies(sweep, capsys, tmp_path):
     table = distopt.compare(sweep)
     assert list(table.columns[-2:]) == ["optimizer", "optimizer.factor"]

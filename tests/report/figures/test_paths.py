@@ -44,6 +44,7 @@ def beale(folder: Path, *overrides: str) -> Run:
     return distopt.run([*problem, *slow, *ends, *overrides])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", ["null", "1"])
 def test_a_run_records_where_windows_opened_and_ended(tmp_path: Path, width: str) -> None:
     run = beale(tmp_path, f"launcher.width={width}")
@@ -56,6 +57,7 @@ def test_a_run_records_where_windows_opened_and_ended(tmp_path: Path, width: str
     assert np.abs(end - start).min() > 0
 
 
+@pytest.mark.slow
 def test_only_functions_of_the_plane_have_paths(tmp_path: Path) -> None:
     digits = load(folders.write(tmp_path / "digits"))
     line = write(tmp_path / "line", eval_rows=write(tmp_path / "a").evals.drop(columns="x1"))
@@ -71,6 +73,7 @@ def test_a_window_begins_when_its_worker_adopted(tmp_path: Path) -> None:
     assert moves[1].points.tolist() == [[[1.0, 1.5], [1.5, 1.0]], [[1.2, 1.5], [1.6, 1.0]]]
 
 
+@pytest.mark.slow
 def test_a_push_needs_evaluations_on_both_sides_and_an_update_of_its_own(tmp_path: Path) -> None:
     run = write(tmp_path / "a")
     assert pushes(run, {0}).points.tolist() == [[[1.0, 1.5], [1.1, 1.4]], [[1.1, 1.4], [1.2, 1.3]]]
@@ -82,6 +85,7 @@ def test_a_push_needs_evaluations_on_both_sides_and_an_update_of_its_own(tmp_pat
     assert len(pushes(write(tmp_path / "c", commit_rows=dropped), {0}).points) == 2
 
 
+@pytest.mark.slow
 def test_the_figure_marks_the_straggler_and_shows_all_runs_on_one_square(tmp_path: Path) -> None:
     runs = [write(tmp_path / name, name) for name in ("adag", "downpour")]
     figure = paths.paths_figure(group(runs)[0].configurations)
@@ -105,6 +109,7 @@ def test_a_run_that_left_the_picture_does_not_decide_its_limits(tmp_path: Path) 
     assert paths.limits(ground, [run])[1] == pytest.approx(1.2 * 2)  # from the start at x = 1 to the minimum at 3
 
 
+@pytest.mark.slow
 def test_the_function_is_that_of_the_run() -> None:
     ground = paths.scene({"name": "quadratic", "start": [1.0, 1.0], "curvatures": [2.0, 4.0], "noise": 5.0})
     assert ground.function(np.array([[1.0, 1.0], [0.0, 2.0]])).tolist() == [3.0, 8.0]
@@ -119,6 +124,7 @@ def test_workers_cross_their_windows_evenly(now: float, to: float) -> None:
     assert (whence[0], where[0]) == (0.0 if now < 2 else 2.0, to)
 
 
+@pytest.mark.slow
 def test_the_animation_moves(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture) -> None:
     monkeypatch.setattr(animation, "FRAMES", 4)
     for name in ("adag", "downpour"):
@@ -129,6 +135,7 @@ def test_the_animation_moves(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ca
         assert gif.n_frames == 4  # equal ones would have been joined
 
 
+@pytest.mark.slow
 def test_without_a_path_there_is_no_animation(tmp_path: Path, capsys: pytest.CaptureFixture) -> None:
     digits = folders.write(tmp_path / "digits")
     with pytest.raises(ResultsError, match="model=beale"):

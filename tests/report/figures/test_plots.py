@@ -36,6 +36,7 @@ def configurations(tmp_path):
     return each.configurations
 
 
+@pytest.mark.slow
 def test_convergence_has_a_panel_per_metric_and_a_line_per_configuration_and_split(configurations):
     figure = convergence_figure(configurations)
     assert [axes.get_ylabel() for axes in figure.axes] == ["accuracy", "loss"]
@@ -56,6 +57,7 @@ def test_convergence_has_a_panel_per_metric_and_a_line_per_configuration_and_spl
     assert "digits" in figure.get_supxlabel()
 
 
+@pytest.mark.slow
 def test_a_diverged_run_does_not_decide_the_scale(configurations):
     assert convergence_figure(configurations).axes[1].get_ylim()[1] < 10
 
@@ -67,6 +69,7 @@ def test_a_metric_that_vanishes_is_logarithmic_down_to_its_last_value_above_0(tm
     assert axes.get_ylim() == pytest.approx((0.5**56 / 1.2, 1.2))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("x", "end", "label"),
     [
@@ -83,6 +86,7 @@ def test_any_axis(configurations, x, end, label):
     assert label in axes.get_xlabel()
 
 
+@pytest.mark.slow
 def test_runs_without_data_have_no_epochs_and_stop_no_others(tmp_path):
     folders.write(tmp_path / "a")
     folders.write(tmp_path / "b", facts=folders.info() | {"train_samples": None})
@@ -100,6 +104,7 @@ def test_a_function_without_accuracy_gets_one_panel(tmp_path):
     assert axes.lines[0].get_linestyle() == "-"
 
 
+@pytest.mark.slow
 def test_staleness_has_a_normalised_panel_per_configuration(configurations):
     figure = staleness_figure(configurations)
     assert [axes.get_title(loc="left") for axes in figure.axes] == ["ADAG", "Downpour SGD"]
@@ -109,6 +114,7 @@ def test_staleness_has_a_normalised_panel_per_configuration(configurations):
         assert "mean" in axes.texts[0].get_text()
 
 
+@pytest.mark.slow
 def test_efficiency_is_annotated(configurations):
     matrix = efficiencies(configurations, ACCURACY, "validation")[0]
     axes = efficiency_figure(configurations, matrix, "validation accuracy").axes[0]
@@ -117,6 +123,7 @@ def test_efficiency_is_annotated(configurations):
     assert matrix[0, 1] > 1
 
 
+@pytest.mark.slow
 def test_files_of_a_run_are_reproducible(tmp_path):
     run = load(folders.write(tmp_path / "a"))
     paths = plot_run(run, tmp_path / "plots")
@@ -127,6 +134,7 @@ def test_files_of_a_run_are_reproducible(tmp_path):
     assert all(path.read_bytes() == before for path, before in content.items())
 
 
+@pytest.mark.slow
 def test_runs_that_cannot_be_compared_get_figures_of_their_own(tmp_path):
     runs = [load(folders.write(tmp_path / str(n), settings=folders.config(batch_size=n))) for n in (32, 64)]
     names = {path.stem for path in plot_runs(runs, tmp_path / "plots", "updates", ["loss"])}
@@ -156,6 +164,7 @@ def test_losses_that_are_infinite_throughout_get_no_panel(tmp_path, status):
     assert [axes.get_ylabel() for axes in figure.axes] == ["accuracy"]
 
 
+@pytest.mark.slow
 def test_a_run_alone_in_its_folder_has_each_figure_once(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     folders.write(tmp_path / "a")
     assert cli.main(["plot", str(tmp_path / "a")]) == 0
@@ -168,6 +177,7 @@ def test_a_run_alone_in_its_folder_has_each_figure_once(tmp_path: Path, capsys: 
     }
 
 
+@pytest.mark.slow
 def test_an_empty_figure_is_drawn_only_if_it_is_named(tmp_path):
     for optimizer in ("agn", "adag"):
         fresh = folders.commits().assign(staleness=0)

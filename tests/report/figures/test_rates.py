@@ -1,10 +1,13 @@
 """The figure of a learning rate schedule."""
 
 import numpy as np
+import pytest
 
 import distopt
 from distopt.analysis.comparison.grouping import Configuration
 from distopt.report.figures.rates import rates_figure
+
+pytestmark = pytest.mark.slow
 
 RUN = "launcher=sim model=booth dataset=none workers=2 local=sgd local.learning_rate=0.01 optimizer.window=1 steps=20"
 

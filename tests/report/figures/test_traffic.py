@@ -87,6 +87,7 @@ def test_an_undirected_graph_has_a_line_per_edge(tmp_path: Path, name: str, work
     assert "line: as much each way" in figure.get_supxlabel()
 
 
+@pytest.mark.slow
 def test_a_directed_graph_has_an_arrow_from_each_sender_to_its_receivers(tmp_path: Path) -> None:
     run = written(tmp_path / "run", {"name": "exponential"}, 7)
     where = places(run.config["topology"], 7).tolist()
@@ -106,6 +107,7 @@ def test_edges_that_took_more_are_wider_and_unused_ones_are_grey(tmp_path: Path)
     assert figure.axes[1].get_ylabel() == "sent along an edge, each way"
 
 
+@pytest.mark.slow
 def test_many_workers_are_a_matrix_of_senders_and_receivers(tmp_path: Path) -> None:
     figure = traffic(written(tmp_path / "run", {"name": "ring"}, 100, rounds=1))
     assert (figure.axes[0].get_ylabel(), figure.axes[0].get_xlabel()) == ("sender", "receiver")
@@ -126,6 +128,7 @@ def test_workers_have_places_of_their_own() -> None:
     assert np.hypot(*places({"name": "hypercube"}, 32).T) == pytest.approx(1)
 
 
+@pytest.mark.slow
 def test_a_run_alone_shows_its_workers_around_their_mean_and_a_comparison_only_how_far_they_are(tmp_path: Path) -> None:
     runs = [written(tmp_path / str(seed), {"name": "ring"}, 4, seed=seed) for seed in (0, 1)]
     figure = consensus_figure([alone(runs[0])], "updates")
@@ -147,6 +150,7 @@ def test_a_run_that_evaluated_no_replicas_has_no_panel_for_them(tmp_path):
     assert len(consensus_figure([alone(run)]).axes) == 1
 
 
+@pytest.mark.slow
 def test_replicas_that_were_evaluated_at_few_points_are_not_joined(tmp_path):
     evals = folders.evals().assign(**{CONSENSUS: 0.1})
     sparse = evals["accuracy"].where(evals["update"] == evals["update"].max())
@@ -165,6 +169,7 @@ def test_updates_are_what_a_run_counts(tmp_path: Path) -> None:
     assert x_label("updates", [served, rounds]) == "updates"
 
 
+@pytest.mark.slow
 def test_a_run_writes_its_edges_beside_its_figures(tmp_path: Path) -> None:
     run = written(tmp_path / "run", {"name": "ring"}, 4)
     paths = plot_run(run, tmp_path / "plots")

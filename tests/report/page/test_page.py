@@ -39,6 +39,7 @@ def data_of(text):
     return json.loads(re.search(r'<script type="application/json" id="data">(.*?)</script>', text, re.S).group(1))
 
 
+@pytest.mark.slow
 def test_the_first_by_how_much_and_how_sure(tmp_path):
     make(tmp_path, {("agn", 4): [0.08] * 6, ("adag", 4): [0.04] * 6})
     by_time, by_final = answers(tmp_path)
@@ -48,6 +49,7 @@ def test_the_first_by_how_much_and_how_sure(tmp_path):
     assert (by_final["statements"], by_final["caveats"]) == (["AGN leads. Behind: ADAG ends 0.4 lower."], [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("audit", ['{"winner": null, "verdict": "no winner", "findings": []}', '{"winner": "ag'])
 def test_an_audit_without_a_winner_or_a_damaged_one_withholds_the_first(tmp_path, audit):
     make(tmp_path, {("agn", 4): [0.08], ("adag", 4): [0.04]})
@@ -55,6 +57,7 @@ def test_an_audit_without_a_winner_or_a_damaged_one_withholds_the_first(tmp_path
     assert answers(tmp_path)[0]["caveats"][-1].startswith("The audit of their tuning names no winner")
 
 
+@pytest.mark.slow
 def test_a_window_that_only_some_ran_is_theirs(tmp_path):
     make(tmp_path, {("agn", 4): [0.04]})
     for window, slope in ((5, 0.05), (20, 0.1)):
@@ -66,6 +69,7 @@ def test_a_window_that_only_some_ran_is_theirs(tmp_path):
     assert (title, command.split()[:4]) == ("ADAG", ["distopt", "run", "optimizer=adag", "optimizer.window=20"])
 
 
+@pytest.mark.slow
 def test_settings_that_one_optimizer_ran_alone_do_not_count(tmp_path):
     make(tmp_path, {("agn", 4): [0.08], ("agn", 16): [0.04]})
     assert answers(tmp_path)[0]["statements"][0].startswith("AGN (4 workers) leads.")
@@ -75,6 +79,7 @@ def test_settings_that_one_optimizer_ran_alone_do_not_count(tmp_path):
     ]
 
 
+@pytest.mark.slow
 def test_nobody_arrives_and_somebody_fails(tmp_path):
     make(tmp_path, {("agn", 4): [0.08], ("agn", 16): [0.04]})
     facts = folders.info("failed", reason="worker 1 was lost")
@@ -94,6 +99,7 @@ def test_a_setting_that_diverged_does_not_end_best(tmp_path):
     assert answers(tmp_path)[1]["statements"] == ["AGN leads. ADAG diverges."]
 
 
+@pytest.mark.slow
 def test_repetitions_are_no_seeds(tmp_path):
     for seed in (0, 1):
         for minute in (1, 2):
@@ -103,6 +109,7 @@ def test_repetitions_are_no_seeds(tmp_path):
     assert "median of 2 seeds" in answers(tmp_path)[0]["caption"]
 
 
+@pytest.mark.slow
 def test_no_run_has_finished(tmp_path):
     none = straight(0.1).head(0)
     folders.write(tmp_path / "a", facts=folders.info("failed"), eval_rows=none, commit_rows=folders.commits(updates=0))
@@ -130,6 +137,7 @@ def test_equal_arrays_are_sent_once(tmp_path):
     assert set(curves.over_axes(loaded)["train loss"]["bytes"]) == {"x", "y", "low", "high"}
 
 
+@pytest.mark.slow
 def test_settings_to_filter_by(tmp_path):
     folders.sweep(tmp_path, ["agn", "adag"], workers=(4, 16), windows=(5,))
     for gamma in (1, 2):
@@ -142,6 +150,7 @@ def test_settings_to_filter_by(tmp_path):
     assert found["workers"] == ["4", "4", "4", "16", "4", "16"]
 
 
+@pytest.mark.slow
 def test_answers_and_filters_name_settings_as_labels_do(tmp_path):
     for i, (own, common) in enumerate([(1, 1), (1, 2), (2, 1)]):
         settings = {"optimizer": {"name": "adag", "decay": own}, "schedule": {"name": "steps", "decay": common}}
@@ -152,6 +161,7 @@ def test_answers_and_filters_name_settings_as_labels_do(tmp_path):
     assert set(facets(everything)) == {"optimizer.decay", "schedule.decay"}
 
 
+@pytest.mark.slow
 def test_provenance_links_and_numbers_of_every_run(tmp_path):
     runs = folders.sweep(tmp_path / "odd #name%20&", ["agn"], workers=(4, 16))
     assert call(report, runs, "--output", tmp_path / "pages" / "page.html") == 0
@@ -163,6 +173,7 @@ def test_provenance_links_and_numbers_of_every_run(tmp_path):
         assert (tmp_path / "pages" / unquote(run["folder"]) / "evals.parquet").is_file()
 
 
+@pytest.mark.slow
 def test_the_page_is_the_same_each_time_and_loads_nothing(tmp_path):
     found = compare_runs(load_all([folders.sweep(tmp_path, ["agn", "adag"])])[0])
     text = pages.render(found, [], tmp_path)
@@ -181,6 +192,7 @@ def test_names_and_settings_are_escaped(tmp_path):
     assert data_of(text)["common"]["settings"]["note"] == name
 
 
+@pytest.mark.slow
 def test_bad_folders_are_named_counted_and_in_the_page(tmp_path, capsys):
     runs = folders.sweep(tmp_path / "runs", ["agn", "adag"])
     (folders.write(runs / "damaged", settings=folders.config("agn", 7)) / "commits.parquet").write_bytes(b"x")
@@ -193,6 +205,7 @@ def test_bad_folders_are_named_counted_and_in_the_page(tmp_path, capsys):
     assert "2 paths were skipped" in (runs / "report.html").read_text()
 
 
+@pytest.mark.slow
 def test_nothing_to_report_and_nowhere_to_write(tmp_path, capsys):
     assert call(report, tmp_path / "none", "--output", tmp_path / "page.html") == 1
     assert "no such folder" in capsys.readouterr().err
@@ -206,6 +219,7 @@ def test_nothing_to_report_and_nowhere_to_write(tmp_path, capsys):
         call(report, runs, "--reference", "adag")
 
 
+@pytest.mark.slow
 def test_options_are_those_of_compare(tmp_path):
     runs = make(tmp_path, {("agn", 4): [0.08], ("adag", 4): [0.04]})
     call(report, runs, "--metric", "loss", "--split", "train", "--target", "1.7", "--reference", "agn")
@@ -214,6 +228,7 @@ def test_options_are_those_of_compare(tmp_path):
     assert [each["numbers"]["time_to_target_s"][0] for each in only["configurations"]] == [8, 4]
 
 
+@pytest.mark.slow
 def test_an_interval_without_an_end_is_told_as_infinite(tmp_path):
     for seed in range(6):
         rows = folders.evals("agn", seed=seed)
@@ -225,6 +240,7 @@ def test_an_interval_without_an_end_is_told_as_infinite(tmp_path):
     assert (low <= value, high) == (True, "inf")
 
 
+@pytest.mark.slow
 def test_five_hundred_runs_stay_small(tmp_path):
     workers, windows = [2**i for i in range(10)], range(1, 11)
     loaded, problems = load_all([folders.sweep(tmp_path, workers=workers, windows=windows)])

@@ -77,6 +77,7 @@ def assert_equal(there, here):
         assert (one.folder / "model.npz").read_bytes() == (other.folder / "model.npz").read_bytes()
 
 
+@pytest.mark.slow
 @on_two_hosts
 def test_a_tuning_of_the_users_model_and_files_equals_the_local_one(network, home, monkeypatch):
     monkeypatch.chdir(home)
@@ -98,6 +99,7 @@ def test_a_tuning_of_the_users_model_and_files_equals_the_local_one(network, hom
     assert not [*Path("there").glob(".arriving*")]
 
 
+@pytest.mark.slow
 @on_two_hosts
 def test_nodes_with_another_version_are_named_before_any_run(network, home):
     (other := home / "site" / "optax-0.0.1.dist-info").mkdir(parents=True)
@@ -109,6 +111,7 @@ def test_nodes_with_another_version_are_named_before_any_run(network, home):
     assert not (home / "never").exists()
 
 
+@pytest.mark.slow
 @on_two_hosts
 def test_runs_resume_from_their_checkpoints_after_a_killed_driver_and_a_lost_node(network, home):
     words = ["run", "-m", *SMALL, "model=logistic", "optimizer=agn", "steps=100000000", "checkpoint.seconds=1"]
@@ -136,6 +139,7 @@ def test_runs_resume_from_their_checkpoints_after_a_killed_driver_and_a_lost_nod
         assert (run.folder / "model.npz").is_file()
 
 
+@pytest.mark.slow
 @on_two_hosts
 def test_runs_that_were_stopped_together_resume_together_on_the_nodes(network, home):
     words = [*SMALL, "launcher.width=16", "model=logistic", "optimizer=agn", "steps=200", f"output={home / 'groups'}"]

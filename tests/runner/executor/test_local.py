@@ -16,6 +16,8 @@ from distopt.runner.executor.local import Child, work
 from distopt.runs.stops import Cause, Stop
 from tests.runner.sweeps import sweep
 
+pytestmark = pytest.mark.slow
+
 
 def test_processes_side_by_side_make_what_one_process_makes(tmp_path: Path) -> None:
     overrides = ("batch_size=1,2,3", "model.start=[1,2],[1]")

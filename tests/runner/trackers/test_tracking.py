@@ -85,6 +85,7 @@ def test_commits_are_averaged_and_evaluations_passed_on(monkeypatch: pytest.Monk
     assert (tracker.ends, warnings) == (["done"], [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("call", ["start", "log", "finish"])
 def test_a_tracker_that_fails_is_closed_and_dropped_and_the_others_go_on(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, call: str
@@ -101,6 +102,7 @@ def test_a_tracker_that_fails_is_closed_and_dropped_and_the_others_go_on(
         assert broken.rows == []
 
 
+@pytest.mark.slow
 def test_a_missing_extra_is_named_with_the_way_to_get_it(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setitem(sys.modules, "wandb", None)
     monkeypatch.delitem(sys.modules, "distopt.runner.trackers.wandb", raising=False)
@@ -141,6 +143,7 @@ def check_against(finished: Run, loss: list[tuple[int, float]]) -> None:
     np.testing.assert_allclose([value for _, value in loss], evals["loss"], rtol=1e-6)
 
 
+@pytest.mark.slow
 def test_tensorboard_reads_what_the_run_recorded(tmp_path: Path) -> None:
     finished = run(tmp_path / "runs", "trackers=[tensorboard]")
     (file,) = (finished.folder / "tensorboard").iterdir()
@@ -152,6 +155,7 @@ def test_tensorboard_reads_what_the_run_recorded(tmp_path: Path) -> None:
     assert not (other.folder / "tensorboard").exists()
 
 
+@pytest.mark.slow
 def test_a_run_from_another_node_is_tracked_afterwards(tmp_path: Path) -> None:
     finished = run(tmp_path)
     outputs._track(finished, {**finished.config, "trackers": ["tensorboard"]})
@@ -171,6 +175,7 @@ def test_tensorboard_shows_no_update_that_was_undone(tmp_path: Path) -> None:
     assert scalars(file)["loss"] == [(1, 4.0), (2, 2.5)]
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")  # its own deprecations
 def test_mlflow_reads_what_the_run_recorded(tmp_path: Path) -> None:
     from mlflow.tracking import MlflowClient
@@ -186,6 +191,7 @@ def test_mlflow_reads_what_the_run_recorded(tmp_path: Path) -> None:
     check_against(finished, sorted((metric.step, metric.value) for metric in history))
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 def test_mlflow_finds_a_resumed_run_however_its_folder_is_given(tmp_path: Path) -> None:
     tracker = import_module("distopt.runner.trackers.mlflow")
@@ -194,6 +200,7 @@ def test_mlflow_finds_a_resumed_run_however_its_folder_is_given(tmp_path: Path) 
     assert len(runs) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 def test_mlflow_finds_a_run_beyond_the_first_page_in_a_folder_of_any_name(tmp_path, monkeypatch):
     tracker = import_module("distopt.runner.trackers.mlflow")
@@ -210,6 +217,7 @@ def test_mlflow_finds_a_run_beyond_the_first_page_in_a_folder_of_any_name(tmp_pa
     assert [path.relative_to(place).name for path in tmp_path.rglob("*") if path != place] == ["mlflow.db"]
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 def test_one_run_at_a_time_creates_the_database(tmp_path: Path) -> None:
     mlflow = import_module("distopt.runner.trackers.mlflow")
@@ -223,6 +231,7 @@ def test_one_run_at_a_time_creates_the_database(tmp_path: Path) -> None:
     assert [path.name for path in tmp_path.iterdir()] == ["mlflow.db"]
 
 
+@pytest.mark.slow
 def test_runs_that_train_together_are_apart_in_weights_and_biases(tmp_path: Path) -> None:
     tracker = import_module("distopt.runner.trackers.wandb")
     both = [tracker.start({}, {"fingerprint": "f"}, tmp_path / name, tmp_path) for name in ("one", "other")]
@@ -231,6 +240,7 @@ def test_runs_that_train_together_are_apart_in_weights_and_biases(tmp_path: Path
     assert len(list((tmp_path / "wandb").glob("offline-run-*"))) == 2
 
 
+@pytest.mark.slow
 def test_weights_and_biases_stays_offline(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("WANDB_API_KEY", "0123456789" * 4)
     finished = run(tmp_path / "runs", "trackers=[wandb]")
@@ -241,6 +251,7 @@ def test_weights_and_biases_stays_offline(tmp_path: Path, monkeypatch: pytest.Mo
     assert not [content for content in written if b"0123456789" * 4 in content]
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 def test_mlflow_uses_the_store_that_the_environment_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     from mlflow.tracking import MlflowClient

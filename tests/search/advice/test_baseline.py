@@ -49,6 +49,7 @@ def train_until(overrides, target, folder):
     return distopt.run(f"{BOWL} {overrides} {more}").summary["time_s"]
 
 
+@pytest.mark.slow
 def test_a_speedup_is_over_a_plain_run_of_one_tuned_worker(advised, tmp_path):
     _, out, stored = advised
     alone, (row,) = stored["one_worker"], stored["rows"]
@@ -68,6 +69,7 @@ def test_a_speedup_is_over_a_plain_run_of_one_tuned_worker(advised, tmp_path):
         assert compose(f"{command} {setting}") == config
 
 
+@pytest.mark.slow
 def test_the_command_of_one_worker_takes_its_time_on_the_cluster(advised, tmp_path):
     _, out, stored = advised
     command = re.search(r"Best setting\n  distopt run (.*)", out)[1]
@@ -75,11 +77,13 @@ def test_the_command_of_one_worker_takes_its_time_on_the_cluster(advised, tmp_pa
     assert row["time_to_hold_s"] == pytest.approx(stored["one_worker"][TIME], rel=0.2)
 
 
+@pytest.mark.slow
 def test_one_worker_may_take_the_steps_of_all(advised):
     runs, _ = load_all([*advised[0].glob("*-sequential-*")])
     assert {run.config["steps"] for run in runs} == {2 * 40}
 
 
+@pytest.mark.slow
 def test_an_easier_target_is_answered_without_training(command, advised, tmp_path):
     folder, _, stored = advised
     assert len({row["target"] for row in stored["targets"]}) > 1
@@ -157,12 +161,14 @@ def test_rows_follow_the_standings_and_a_retimed_time_has_no_seeds():
     assert [place.entry.seeds for place in standings.places] == [6, 0, 6, 0]
 
 
+@pytest.mark.slow
 def test_the_mean_step_has_stragglers_and_downtime():
     cluster = Cluster(Law(0.5), straggler_chance=0.25, straggler_factor=3.0, failure_s=100.0, downtime_s=20.0)
     found = predict(cluster, Workload(1, 1, np.array([20_000])))
     assert cluster.mean_step_s == pytest.approx(found["time_s"] / found["steps"], rel=0.04)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "lead", "inner"),
     [
@@ -195,6 +201,7 @@ def test_one_worker_has_all_data_and_nothing_distributed(tmp_path, overrides, le
     assert {each.config().local.name for each in (contender, *contender.variants)} - {"adam"} == {*inner}
 
 
+@pytest.mark.slow
 def test_one_worker_straggles_like_any_other(tmp_path):
     stragglers = "cluster.stragglers.chance=0.25 cluster.stragglers.factor=5"
     planned = plan(ask(f"{QUESTION} {stragglers} trials=1 target=0.5 output={tmp_path}".split()))

@@ -26,6 +26,7 @@ def searched(folder, *words):
         return measure.search(planned, executor)[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "order"),
     [
@@ -40,12 +41,14 @@ def test_only_asynchronous_methods_begin_with_a_window_of_the_worker_count(words
     assert planned.windows == {"agn": order, "averaging": [32, 8, 2, 128] if 128 in order else order}
 
 
+@pytest.mark.slow
 def test_the_stable_window_prunes_the_unstable_ones(tmp_path):
     words = "optimizer=agn", "workers=8", "steps=90", "local.learning_rate=0.05", "target=2"
     short, stable = searched(tmp_path, *words)["agn"]
     assert (short.window, short.pruned, stable.window, len(stable.scores)) == (2, True, 8, 2)
 
 
+@pytest.mark.slow
 def test_only_a_trial_that_leads_holds_the_target():
     def time_setting(setting):
         return 10 + abs(np.log2(float(setting["local.learning_rate"]) / 0.4))
@@ -60,6 +63,7 @@ def test_only_a_trial_that_leads_holds_the_target():
     assert not all(leads)
 
 
+@pytest.mark.slow
 def test_a_method_is_no_slower_than_a_candidate_that_is_its_special_case(tmp_path):
     found = searched(tmp_path, "optimizer=fedbuff,agn", "workers=8", "optimizer.window=8", "steps=200", "trials=2")
     (general,), (special,) = found["fedbuff"], found["agn"]
@@ -69,6 +73,7 @@ def test_a_method_is_no_slower_than_a_candidate_that_is_its_special_case(tmp_pat
     assert general.updates <= 1.1 * special.updates, "the two are evaluated at different times"
 
 
+@pytest.mark.slow
 def test_a_finalist_tries_the_choice_of_its_special_case(tmp_path):
     words = "optimizer=fedbuff,agn", "workers=2", "optimizer.window=8", "steps=200", "final_seeds=1", "compression=none"
     planned = plan(ask([*BOWL, *words, "trials=2", "fragments.overlap=0", f"output={tmp_path}"]))
@@ -81,6 +86,7 @@ def test_a_finalist_tries_the_choice_of_its_special_case(tmp_path):
     assert [run.ending for run in finals["fedbuff"].final] == ["scored"]
 
 
+@pytest.mark.slow
 def test_a_short_search_compiles_a_method_once_and_trains_as_a_plain_run(tmp_path, monkeypatch):
     problem = "model=booth dataset=none local=sgd local.learning_rate=0.01 workers=4 steps=120 optimizer=averaging"
     monkeypatch.setattr(program_cache, "KEPT", 1)
@@ -97,6 +103,7 @@ def test_a_short_search_compiles_a_method_once_and_trains_as_a_plain_run(tmp_pat
     assert shared.commits["loss"].tolist() == pytest.approx(plain.commits["loss"].tolist(), rel=1e-4)
 
 
+@pytest.mark.slow
 def test_a_range_is_searched_from_inside_although_its_special_case_leads(tmp_path):
     gamma = "optimizer.gamma=tag(log,interval(1e-5,1e-3))"
     words = "optimizer=agn,adag", "workers=2", "optimizer.window=2,8", "steps=200", "local.learning_rate=0.05", gamma
@@ -113,6 +120,7 @@ def test_a_longer_window_may_take_as_much_longer_as_the_slowest_network_repays(r
     assert float(deadline) == pytest.approx(10 * saving / 1.2, rel=0.005)
 
 
+@pytest.mark.slow
 def test_a_declared_space_is_searched_unless_the_setting_is_fixed(tmp_path):
     words = "optimizer=diloco", "workers=2", "optimizer.window=8", "steps=80", "local.learning_rate=0.02", "trials=3"
     (rung,) = searched(tmp_path, *words, "optimizer.momentum=0.5")["diloco"]
@@ -120,6 +128,7 @@ def test_a_declared_space_is_searched_unless_the_setting_is_fixed(tmp_path):
     assert not any("optimizer.momentum" in trial.setting for trial in rung.trials)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("updates", "expected"),
     [

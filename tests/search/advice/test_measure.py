@@ -18,6 +18,8 @@ from distopt.search.advice.timing import Timing
 from scripts.advice.runs import rerun
 from scripts.tools.browser import executable, launched, show
 
+pytestmark = pytest.mark.slow
+
 TUTORIAL = Path(__file__).parents[3] / "docs" / "tutorials" / "choose.md"
 BOWL = ("model=booth", "dataset=none", "workers=2", "local=sgd", "steps=30", "final_seeds=1", "launcher.width=1")
 PLAIN = ("compression=none", "fragments.overlap=0")

@@ -4,6 +4,8 @@ import json
 
 import pytest
 
+pytestmark = pytest.mark.slow
+
 QUESTION = "advise model=booth dataset=none local=sgd workers=4 steps=400 target=0.5 compression=none trials=2"
 QUESTION += " optimizer=synchronous,diloco,agn optimizer.window=8 fragments.overlap=0 final_seeds=1 cluster=wan"
 

@@ -7,6 +7,8 @@ import pytest
 
 from scripts.advice import gpus
 
+pytestmark = pytest.mark.slow
+
 BILLION = "workers=8 --parameters 1e9 cluster=ethernet_1g cluster.step.seconds=1 cluster.step.law=deterministic"
 
 

@@ -24,6 +24,7 @@ def test_updates_beyond_the_simulated_ones_keep_their_pace(optimizer, updates_pe
     assert timing.seconds(1000, seed=0, commits=40) == pytest.approx(1000 / updates_per_window * 3 * 0.5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("server_s", "latency_s", "fastest"), [(0, 1, "server"), (5, 1, "doubling")])
 def test_a_candidate_takes_its_fastest_way_to_exchange(server_s, latency_s, fastest):
     """Without a limit on bytes a server takes two messages, and recursive doubling among 16 workers takes four."""
@@ -36,6 +37,7 @@ def test_a_candidate_takes_its_fastest_way_to_exchange(server_s, latency_s, fast
     assert retimed.seconds == pytest.approx(10 * (2 * 0.5 + messages * latency_s), rel=0.05)
 
 
+@pytest.mark.slow
 def test_the_devices_of_a_worker_divide_its_step():
     overrides = "launcher=sim model=mlp cluster.step.accelerator=a100"
     alone = step_seconds(outline_experiment(overrides))

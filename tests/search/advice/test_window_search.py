@@ -21,6 +21,8 @@ from scripts.regret.searches import QUIET
 from tests.search.tuning.formulas import build_contender, open_search
 from tests.search.tuning.made_up import TIME, score
 
+pytestmark = pytest.mark.slow
+
 
 def time_setting(setting):
     """The server's momentum gains most, the workers' some, and both together diverge."""

@@ -44,6 +44,7 @@ def test_they_take_less_than_a_megabyte():
     assert 0 < sum(path.stat().st_size for path in BENCHMARK.folder.rglob("*.json")) < 10**6
 
 
+@pytest.mark.slow
 def test_every_search_is_stored_and_every_row_has_an_interval():
     request = read_request([])
     assert schedule.list_missing(request) == []
@@ -51,6 +52,7 @@ def test_every_search_is_stored_and_every_row_has_an_interval():
     assert (rows["speedup_low"] < rows["speedup_high"]).all()
 
 
+@pytest.mark.slow
 def test_an_incomplete_installation_warns(command, tmp_path, monkeypatch):
     def read_all_but_one(benchmark, workload, method, search):
         return None if (method["optimizer"], search) == ("sgp", 1) else read_search(benchmark, workload, method, search)
@@ -61,6 +63,7 @@ def test_an_incomplete_installation_warns(command, tmp_path, monkeypatch):
     assert {row["optimizer"] for row in json.loads(printed) if row["searches"] < 2} == {"sgp"}
 
 
+@pytest.mark.slow
 def test_they_are_printed_without_data(command, tmp_path, monkeypatch):
     monkeypatch.setattr("distopt.datasets.builtin.sources.obtain", lambda *_: pytest.fail("data were loaded"))
     code, printed, _ = command("benchmark", f"output={tmp_path}", "--format", "json")
@@ -75,6 +78,7 @@ def test_they_are_printed_without_data(command, tmp_path, monkeypatch):
     assert all(row["speedup"] >= 4 for row in fastest if row["optimizer"] == "synchronous")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("searches", "is_shaded"), [(1, False), (2, True)])
 def test_the_caption_explains_only_intervals_that_are_drawn(searches, is_shaded):
     rows = page.tabulate_baselines(read_request(["workload=text", "cluster=homogeneous", f"searches={searches}"]))
@@ -84,10 +88,12 @@ def test_the_caption_explains_only_intervals_that_are_drawn(searches, is_shaded)
     assert ("shaded" in caption) == is_shaded
 
 
+@pytest.mark.slow
 def test_the_page_follows_from_the_stored_searches_and_controls():
     assert manual.read(FOLDER / "benchmark.md") == page.compose_page(read_request([]), FOLDER), "run `make benchmark`"
 
 
+@pytest.mark.slow
 def test_the_readmes_figure_has_every_method_that_it_names():
     texts = page.draw_overview(read_request(["workload=text"])).findobj(lambda artist: hasattr(artist, "get_text"))
     assert {" ".join(text.get_text().split()) for text in texts} >= {
@@ -97,6 +103,7 @@ def test_the_readmes_figure_has_every_method_that_it_names():
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", BENCHMARK.workloads)
 def test_the_finalists_are_of_these_baselines_and_take_their_retimed_times(workload):
     finalists = json.loads(manual.read(page.locate_finalists(FOLDER, workload)))
@@ -112,12 +119,14 @@ def test_the_controls_pass():
     assert [(row["control"], row["passed"]) for row in rows] == [(control.name, True) for control in placebos.CONTROLS]
 
 
+@pytest.mark.slow
 def test_long_labels_split_no_table(command, tmp_path):
     printed = command("benchmark", "workload=text", "cluster=homogeneous", f"output={tmp_path}")[1]
     (header,) = [line.split() for line in printed.splitlines() if line.startswith("optimizer")]
     assert header == ["optimizer", "0.1", "1", "3", "10", "30", "100"]
 
 
+@pytest.mark.slow
 def test_the_answer_names_its_version_and_no_row_has_a_key(command, tmp_path):
     printed = command("benchmark", "workload=text", "cluster=homogeneous", f"output={tmp_path}")[1]
     version = f"benchmark small, version {BENCHMARK.version}"
@@ -128,12 +137,14 @@ def test_the_answer_names_its_version_and_no_row_has_a_key(command, tmp_path):
     assert "=" not in "".join([*section.table["optimizer"], *section.statements])
 
 
+@pytest.mark.slow
 def test_a_narrow_terminal_gets_whole_rows_without_intervals():
     (section,) = list_tables(page.tabulate_baselines(read_request(["workload=text", "cluster=homogeneous"])))
     assert section.fit(130) is section
     assert section.fit(100).table["30"].tolist() == [re.sub(r" \[.*\]", "", cell) for cell in section.table["30"]]
 
 
+@pytest.mark.slow
 def test_a_trained_row_is_no_finalist():
     baselines = schedule.read_baselines(read_request(["workload=text"]))
     finalists = choose_finalists(baselines, BENCHMARK.ratios, CONDITIONS[0])
@@ -141,6 +152,7 @@ def test_a_trained_row_is_no_finalist():
     assert [*finalists] == ["synchronous", with_int8, "agn"], "ADAG is faster there, but was trained"
 
 
+@pytest.mark.slow
 def test_the_cost_of_a_workload_follows_from_its_own_baselines(tmp_path, monkeypatch):
     monkeypatch.setattr(cost, "timed_step", lambda experiment: 1e-3)
     request = read_request(
@@ -153,6 +165,7 @@ def test_the_cost_of_a_workload_follows_from_its_own_baselines(tmp_path, monkeyp
     )
 
 
+@pytest.mark.slow
 def test_the_tutorials_method_is_admitted_and_its_baselines_are_those_shown(command, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     manual.write_sources(TUTORIAL)
@@ -165,6 +178,7 @@ def test_the_tutorials_method_is_admitted_and_its_baselines_are_those_shown(comm
     assert (code, printed[:15]) == (0, "cost: 1 search,"), errors
 
 
+@pytest.mark.slow
 def test_no_window_that_the_budget_ended_could_have_been_the_fastest():
     for searched in schedule.read_baselines(read_request([])):
         budget = int(BENCHMARK.workloads[searched.workload]["steps"])
@@ -188,6 +202,7 @@ def test_no_window_that_the_budget_ended_could_have_been_the_fastest():
                 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", BENCHMARK.workloads)
 def test_the_start_of_a_stored_curve_and_its_pace_come_out_again(workload, tmp_path):
     method = Overrides({"optimizer": "averaging"})
@@ -217,6 +232,7 @@ def test_every_baseline_has_searched_the_momentum_of_its_inner_optimizer(method)
         assert all("local.b1" in attempt.setting for attempt in attempts), (workload, search)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", BENCHMARK.workloads)
 def test_the_leaders_were_challenged_as_long_as_they_searched_and_hold_the_challengers_that_won(workload):
     baselines = schedule.read_baselines(read_request([f"workload={workload}"]))

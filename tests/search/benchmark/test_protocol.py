@@ -15,6 +15,8 @@ from distopt.search.benchmark.definition import read_benchmark
 from scripts.tools import folders
 from tests.search.tuning.made_up import TIME
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def search(bowl, tmp_path, monkeypatch):

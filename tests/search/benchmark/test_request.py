@@ -47,6 +47,7 @@ def test_more_searches_than_the_baselines_have_are_refused():
         read_request(["searches=3"])
 
 
+@pytest.mark.slow
 def test_each_method_gets_the_settings_that_it_has():
     request = read_request(["optimizer=agn,adag", "optimizer.gamma=1e-3", "workers=16", "workload=text", "searches=1"])
     assert [*map(str, request.methods)] == ["optimizer=agn", "optimizer=adag optimizer.gamma=1e-3"]
@@ -90,6 +91,7 @@ def test_baselines_lie_beside_the_file_under_its_version(bowl):
     assert path.name == "mine.py,compression=topk,optimizer.note=a%2Fb-1.json"
 
 
+@pytest.mark.slow
 def test_an_optimizers_file_cannot_change_the_workload(bowl, tmp_path, command):
     (folder := tmp_path / "conf" / "optimizer").mkdir(parents=True)
     (folder / "large.yaml").write_text(

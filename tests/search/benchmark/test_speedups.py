@@ -132,6 +132,7 @@ def test_it_says_whether_the_order_depends_on_the_target():
     assert audit(searches[:2]) == []
 
 
+@pytest.mark.slow
 def test_labels_of_lines_that_end_together_do_not_overlap():
     twins = [LOCAL[0]._replace(optimizer=f"twin $_{number}") for number in range(5)]
     rows = tabulate([ALONE[0], *twins]).query("optimizer != 'one worker'").assign(baseline=True)
@@ -143,6 +144,7 @@ def test_labels_of_lines_that_end_together_do_not_overlap():
     np.testing.assert_allclose(figure.axes[0].lines[1].get_xydata(), [[1, 6], [30, 1200 / 920]])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("optimizer", "models_sent"),
     [

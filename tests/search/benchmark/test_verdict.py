@@ -65,6 +65,7 @@ def test_each_condition_has_its_best_baseline_and_the_score_is_their_geometric_m
     assert NOT_AVERAGED in text
 
 
+@pytest.mark.slow
 def test_a_method_that_does_not_compress_meets_no_baseline_that_does(request_of_toy):
     rows, (text,) = judge(request_of_toy, make_method("mine", [2, 12]))
     assert rows[["best_baseline", "gain", "verdict"]].to_numpy().tolist() == [
@@ -75,6 +76,7 @@ def test_a_method_that_does_not_compress_meets_no_baseline_that_does(request_of_
     assert "int8: it is the best baseline on slow links, but no rival" in text
 
 
+@pytest.mark.slow
 def test_a_compression_of_a_methods_own_counts_on_both_sides(request_of_toy):
     def with_own_encoder(method):
         return [searched._replace(has_small_commits=True) for searched in method]
@@ -85,6 +87,7 @@ def test_a_compression_of_a_methods_own_counts_on_both_sides(request_of_toy):
     assert rows.query("ratio == 30")["best_baseline"].tolist() == ["one worker", "choco"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("given", "paces", "verdicts", "missing"),
     [
@@ -105,6 +108,7 @@ def test_slower_is_withheld_where_the_rival_has_a_window_that_the_method_lacked(
     assert ("lacked a rival's window 1" in text) == bool(missing)
 
 
+@pytest.mark.slow
 def test_a_challenger_is_marked_where_it_counts_and_a_caveat_says_if_it_is_a_rival(request_of_toy, tmp_path):
     def add_challenger(searched):
         result = make_result(2, [3, 6], (100, 200, 400))
@@ -124,6 +128,7 @@ def test_a_challenger_is_marked_where_it_counts_and_a_caveat_says_if_it_is_a_riv
     assert "†" not in render_page(None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("pace", "expected"), [(1, "faster"), (6, "undecided"), (12, "undecided"), (24, "slower")])
 def test_faster_needs_a_win_over_challengers_and_slower_a_loss_without_them(request_of_toy, pace, expected):
     result = make_result(2, [3, 3], (100, 200, 400))
@@ -133,6 +138,7 @@ def test_faster_needs_a_win_over_challengers_and_slower_a_loss_without_them(requ
     assert rows["verdict"].tolist() == ["undecided", expected]
 
 
+@pytest.mark.slow
 def test_no_copy_of_a_packaged_baseline_is_faster_or_slower_than_its_original():
     request = read_request([])
     baselines = schedule.read_baselines(request)
@@ -144,6 +150,7 @@ def test_no_copy_of_a_packaged_baseline_is_faster_or_slower_than_its_original():
             assert set(map(judgement.decide_class, judgement.by_class)) == {"undecided"}, label
 
 
+@pytest.mark.slow
 def test_a_method_may_set_and_gets_to_try_what_a_challenger_has(bowl):
     bowl.write_text(bowl.read_text().replace(" local=sgd local.on_pull=keep", ""))
     challengers = [Attempt(2, 0, "scored", "optimizer.window=2 local.b2=0.9", "adam")]
@@ -154,6 +161,7 @@ def test_a_method_may_set_and_gets_to_try_what_a_challenger_has(bowl):
     assert [(bool(entry.comparable_inners), len(entry.lent)) for entry in entries] == [(True, 1), (False, 0)]
 
 
+@pytest.mark.slow
 def test_a_line_names_the_inner_optimizer_and_the_most_frequent_setting(request_of_toy):
     trained = make_result(4, [1, None], [100])._replace(setting="optimizer.window=4 cluster=wan cluster.step.cv=0")
     results = trained, make_result(8, [9, 2], [100])._replace(setting="optimizer.window=8 local=sgd")
@@ -210,6 +218,7 @@ def test_another_inner_optimizer_gets_gains_and_no_verdict(request_of_toy):
     assert text.startswith("mine: no verdict, since its inner optimizer")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "inners"),
     [
@@ -228,6 +237,7 @@ def test_the_inner_optimizers_of_the_baselines_are_comparable(bowl, tmp_path, se
     assert any("no verdict" in note for note in entry.notes) == (not inners)
 
 
+@pytest.mark.slow
 def test_searches_of_the_packaged_baselines_agree_as_well_as_the_interval_assumes():
     request = read_request([])
     baselines, variances = schedule.read_baselines(request), []
@@ -241,6 +251,7 @@ def test_searches_of_the_packaged_baselines_agree_as_well_as_the_interval_assume
     assert np.mean(variances) <= SEARCH_SPREAD**2
 
 
+@pytest.mark.slow
 def test_report_shows_verdict_and_tables_also_of_earlier_releases(request_of_toy, command, tmp_path):
     method = [searched._replace(title="<b>Ours") for searched in make_method("mine", [2, 3])]
     write_benchmark(answer.tabulate_answer(request_of_toy, BASELINES, method), tmp_path, "")
@@ -276,6 +287,7 @@ def packaged():
     return request, baselines, answer.list_grids(request, baselines)[0]
 
 
+@pytest.mark.slow
 def test_left_out_only_the_leader_on_slow_links_is_faster_and_none_is_suspected_of_a_trick(packaged):
     _, baselines, grid = packaged
     faster = []
@@ -286,6 +298,7 @@ def test_left_out_only_the_leader_on_slow_links_is_faster_and_none_is_suspected_
     assert faster == [(calibration.find_leaders(baselines, grid)["slow"], "slow")]
 
 
+@pytest.mark.slow
 def test_a_leader_that_is_half_as_fast_again_is_faster_in_its_class(packaged):
     _, baselines, grid = packaged
     leaders = calibration.find_leaders(baselines, grid)
@@ -293,12 +306,14 @@ def test_a_leader_that_is_half_as_fast_again_is_faster_in_its_class(packaged):
     assert verdicts == ["faster"] * 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("head_to_head", [False, True])
 def test_a_copy_of_a_baseline_is_rarely_called_faster(packaged, head_to_head):
     _, baselines, grid = packaged
     assert np.mean([*calibration.list_false_alarms(baselines, grid, head_to_head=head_to_head)]) <= 0.05
 
 
+@pytest.mark.slow
 def test_a_gain_on_free_links_is_named_and_the_regime_is_stated(packaged):
     request, baselines, grid = packaged
     assert grid.equal_clusters == ["homogeneous", "single_server"]
@@ -310,6 +325,7 @@ def test_a_gain_on_free_links_is_named_and_the_regime_is_stated(packaged):
     np.testing.assert_allclose(rows["step_saving"], 1940 / 210, rtol=0.02)
 
 
+@pytest.mark.slow
 def test_a_first_look_calls_no_stored_baseline_slower_on_fast_links(packaged):
     _, baselines, grid = packaged
     for label in calibration.list_labels(baselines):
@@ -322,6 +338,7 @@ def test_a_first_look_calls_no_stored_baseline_slower_on_fast_links(packaged):
         assert (judgement.by_class["fast"].verdict, judgement.decide_class("fast")) == ("slower", "undecided"), label
 
 
+@pytest.mark.slow
 def test_a_gain_over_synchronous_sgd_on_links_that_are_not_free_is_no_trick():
     searches = make_method("mine", [1, 1]), make_method("synchronous", [2, 32])
     for ratios, workloads in (((0.1, 30), "toy"), ((1, 30), None)):
@@ -329,6 +346,7 @@ def test_a_gain_over_synchronous_sgd_on_links_that_are_not_free_is_no_trick():
         assert verdict.compare_without_communication(*searches, grid).name == workloads
 
 
+@pytest.mark.slow
 def test_a_figure_that_fails_leaves_the_other_files(request_of_toy, tmp_path, monkeypatch):
     monkeypatch.setattr("distopt.report.figures.plots.save", lambda *given: 1 / 0)
     rows = answer.tabulate_answer(request_of_toy, BASELINES, make_method("mine", [2, 3]))

@@ -20,6 +20,7 @@ def test_names_are_text_and_exponents_are_numbers(tmp_path: Path) -> None:
     assert asked.workloads["4"].to_args()[:2] == ["target=0.001", "within=150.0"]
 
 
+@pytest.mark.slow
 def test_runs_lie_in_the_folder_of_their_workload(tmp_path: Path) -> None:
     name = 'Größe "1", (2)'
     (tmp_path / "a.yaml").write_text(f"{HEAD}target: 1\nworkloads:\n  {name}: \"'cluster.name=a, b'\"\n", "utf-8")

@@ -6,6 +6,8 @@ from distopt.config.spaces import Range
 from distopt.search.study.marks import compute_marks, describe_change
 from distopt.search.tune import plan_study
 
+pytestmark = pytest.mark.slow
+
 WORKLOAD = "workloads:\n  booth: launcher=sim model=booth dataset=none workers=2 steps=10 target=9\n"
 
 

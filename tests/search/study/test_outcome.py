@@ -37,6 +37,7 @@ def found(results):
     return tabulate_study(results)
 
 
+@pytest.mark.slow
 def test_each_cluster_has_its_own_tiers(found):
     rows = found.tiers.set_index(["cluster", "optimizer"])
     assert [*rows.index] == [("fast", "agn"), ("fast", "adag"), ("wan", "adag"), ("wan", "agn"), ("wan", "easgd")]
@@ -72,18 +73,21 @@ def test_the_family_follows_from_the_rules(optimizer, expected):
     assert family(validate(compose([f"optimizer={optimizer}", "workers=8"]))) == expected
 
 
+@pytest.mark.slow
 def test_a_rival_whose_search_failed_undermines_the_winner(results):
     wan, fast = rank_cluster(results[:2]), rank_cluster(results[2:])
     assert (wan.winner.name, fast.winner, fast.leaders[0].name) == ("adag", None, "agn")
     assert [finding.optimizer for finding in fast.objections] == ["easgd"]
 
 
+@pytest.mark.slow
 def test_a_search_is_one_pair_however_many_seeds_it_has(found):
     races = found.races.set_index(["optimizer", "other"])
     assert races.loc[("agn", "adag"), ["workloads", "pairs"]].tolist() == [4, 12]
     assert races.loc[("agn", "easgd"), ["pairs", "p_value"]].tolist() == pytest.approx([9, 2 / 2**9])
 
 
+@pytest.mark.slow
 def test_one_search_is_a_screening():
     workloads = [result(name, WAN, {"agn": (10,), "adag": (2,)}) for name in "abc"]
     assert rank_cluster(workloads).winner is None
@@ -97,12 +101,14 @@ def read_page(folder, workloads):
     return (folder / "study.md").read_text(encoding="utf-8")
 
 
+@pytest.mark.slow
 def test_a_pair_on_one_workload_gets_one_answer(tmp_path):
     page = read_page(tmp_path, [result("a", WAN, {"agn": (10,) * 3, "adag": (2,) * 3})])
     assert re.findall(r"^- (.*)", page, re.MULTILINE) == ["ADAG wins. Behind: AGN takes 5.0 times as long."]
     assert "sign test" not in page
 
 
+@pytest.mark.slow
 def test_what_did_not_work_is_told(results, tmp_path):
     page = read_page(tmp_path, results[2:])
     assert "a-fast: AGN leads. Behind: ADAG takes 2.0 times as long. EASGD misses the target." in page
@@ -122,12 +128,14 @@ def test_conditions_are_in_units_of_a_step():
     assert found.inequality == pytest.approx(1 + 1 / 2 + 1 / 3 + 1 / 4, rel=0.1)  # the largest of four
 
 
+@pytest.mark.slow
 def test_the_page_shows_each_time_in_one_figure(results, tmp_path):
     write_study(tmp_path, "who?", results[::2], 4)
     assert re.findall(r"\((\w+)\.svg\)", (tmp_path / "study.md").read_text()) == ["map"]
     assert (tmp_path / "times.svg").is_file()
 
 
+@pytest.mark.slow
 def test_advice_comes_from_the_nearest_workload(results, tmp_path):
     write_study(tmp_path, "who?", results, 4)
     assert (tmp_path / "map.svg").is_file()
@@ -141,6 +149,7 @@ def test_advice_comes_from_the_nearest_workload(results, tmp_path):
     assert near.rows.loc["easgd"].tolist() == [INF, "failed", ""]
 
 
+@pytest.mark.slow
 def test_names_stay_text_on_the_page_and_come_back_from_the_tables(tmp_path):
     names, odd = ["=1+1", "007", "NA", "*a* $x_$"], "agn cluster.name=_b_"
     found = [result(name, WAN, {odd: (10, 11, 12), "adag": (5, 6, 5.5), "easgd": (INF,) * 3}) for name in names]
@@ -161,6 +170,7 @@ def test_a_missed_search_counts_as_slower_than_a_late_one():
     assert rows["time_to_target_s"].tolist() == pytest.approx([20, (100 * TIME.horizon) ** (1 / 3), INF])
 
 
+@pytest.mark.slow
 def test_workloads_linked_by_transfer_count_once_per_repetition():
     a, b = (result(name, where, {"agn": (5, 6, 7), "adag": (10, 12, 14)}) for name, where in (("a", WAN), ("b", FAST)))
     columns = ["workloads", "pairs", "speed_ratio", "p_value"]
@@ -175,6 +185,7 @@ def test_opposite_misses_on_linked_workloads_are_a_tie():
     assert tabulate_study([a, b]).races.loc[0, "speed_ratio"] == 1
 
 
+@pytest.mark.slow
 def test_a_linked_copy_of_a_workload_shortens_no_interval_of_the_tiers():
     a, b = (result(name, WAN, {"agn": (5, 6, 7), "adag": (10, 8, 16)}) for name in "ab")
     linked = [a._replace(sources=("b",)), b._replace(sources=("a",))]

@@ -31,6 +31,7 @@ def study(tmp_path: Path) -> Path:
     return file
 
 
+@pytest.mark.slow
 def test_a_study_ends_with_an_answer_and_goes_on_where_it_stopped(
     capsys: pytest.CaptureFixture[str], study: Path, tmp_path: Path
 ) -> None:
@@ -69,6 +70,7 @@ def test_there_is_no_advice_for_a_run_to_resume(capsys: pytest.CaptureFixture[st
     assert "resume=results/run: advice is for runs that have not begun" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("problem", "praised"), [("dataset=none model=booth", False), ("model=logistic", True)])
 def test_without_data_nobody_takes_the_most_samples(capsys, problem, praised):
     stored = Path(__file__).parents[2] / "compat/searches/0.10/study"
@@ -77,6 +79,7 @@ def test_without_data_nobody_takes_the_most_samples(capsys, problem, praised):
     assert ("highest throughput" in capsys.readouterr().out) == praised
 
 
+@pytest.mark.slow
 def test_the_reference_of_a_study_need_not_be_its_first_optimizer(
     capsys: pytest.CaptureFixture[str], study: Path, tmp_path: Path
 ) -> None:
@@ -85,6 +88,7 @@ def test_the_reference_of_a_study_need_not_be_its_first_optimizer(
     assert "2 optimizers on booth, bowl: about 12 runs" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_optimizers_are_chosen_one_by_one(capsys: pytest.CaptureFixture[str], study: Path, tmp_path: Path) -> None:
     run = ["tune", str(study), f"output={tmp_path / 'out'}"]
     assert main([*run, "optimizer=agn local=sgd,adam optimizer.window=5,10", "--cost"]) == 0
@@ -98,17 +102,20 @@ def test_keys_of_the_file_alone_are_no_words_of_the_command(capsys: pytest.Captu
     assert capsys.readouterr().err.startswith("distopt: optimizers=agn: only the file has this key; give optimizer=")
 
 
+@pytest.mark.slow
 def test_who_cannot_run_on_a_workload_is_not_tuned_there(study: Path, tmp_path: Path) -> None:
     workload = Study(read(str(study), ["cluster.network.collective=ring", f"output={tmp_path}"])).workload("booth")
     assert [each.label for each in workload.contenders] == ["synchronous"]
 
 
+@pytest.mark.slow
 def test_settings_that_some_optimizers_have_are_for_those(study: Path, tmp_path: Path) -> None:
     asked = read(str(study), ["optimizer=adag,agn", "optimizer.gamma=0.001", f"output={tmp_path}"])
     (one, other), unfit = (workload := plan(asked).workload("booth")).contenders, workload.unfit
     assert (one.config().optimizer.gamma, other.label, unfit) == (0.001, "agn", {})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "told"),
     [
@@ -149,6 +156,7 @@ def test_what_is_no_study_is_refused_in_a_line(
     assert not (tmp_path / "out").exists()
 
 
+@pytest.mark.slow
 def test_every_key_of_a_study_is_explained() -> None:
     page = (Path(__file__).parents[3] / "docs" / "reference" / "tuning.md").read_text(encoding="utf-8")
     assert [key for key in CHECKS if f"`{key}`" not in page] == []

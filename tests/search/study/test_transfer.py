@@ -37,6 +37,7 @@ def study_of(folder, text):
     return Study(read(str(folder / "mine.yaml")))
 
 
+@pytest.mark.slow
 def test_a_stuck_search_takes_the_setting_of_a_related_workload(tmp_path):
     command, output = ["tune", str(tmp_path / "mine.yaml")], tmp_path / "out"
 
@@ -70,6 +71,7 @@ def test_a_stuck_search_takes_the_setting_of_a_related_workload(tmp_path):
     assert (output / "study.md").read_text(encoding="utf-8") == page
 
 
+@pytest.mark.slow
 def test_a_transfer_is_repeated_only_when_its_source_changes(tmp_path):
     def chosen(workloads):
         shutil.rmtree(tmp_path / "out" / "booth_stuck", ignore_errors=True)
@@ -84,6 +86,7 @@ def test_a_transfer_is_repeated_only_when_its_source_changes(tmp_path):
     assert chosen(WORKLOADS.replace("0.02,0.021", "0.03,0.031")) != first
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("own", "lender", "expected"),
     [

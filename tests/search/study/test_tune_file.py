@@ -34,6 +34,7 @@ def mine():
 """
 
 
+@pytest.mark.slow
 def test_a_study_tunes_each_workload_for_its_own_goal(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     Path("both.yaml").write_text(STUDY)
@@ -60,6 +61,7 @@ def test_the_options_of_a_study_need_one(capsys):
     assert "name its file first" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_method_without_final_runs_keeps_its_title(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("mine.py").write_text(MINE.replace("def mine", 'from distopt import titled\n@titled("My method")\ndef mine'))

@@ -30,6 +30,7 @@ def test_a_number_has_a_range_or_a_reason(name):
     assert sorted([*searched, *reasons]) == sorted(numbers)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "key", "space", "first"),
     [

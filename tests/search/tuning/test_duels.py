@@ -79,6 +79,7 @@ def test_a_leader_that_was_lucky_in_its_trial_does_not_prune_a_better_one():
     assert search.choice == third
 
 
+@pytest.mark.slow
 def test_noise_leaves_little_regret_and_ends_the_search_early():
     def measure_regret(setting):
         return exp(0.2 * log(float(setting[RATE]) / 0.01) ** 2 + abs(float(setting["local.b1"]) - 0.6))

@@ -21,6 +21,7 @@ from tests.search.tuning.made_up import FINAL, TIME, score
 SMALL = "launcher=sim optimizer=agn model=logistic workers=2 steps=10"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "goal", "shares_programs", "evaluates_few"),
     [
@@ -39,6 +40,7 @@ def test_savings(overrides, goal, shares_programs, evaluates_few):
     assert ("evaluate.samples" in economy.of_all) == evaluates_few
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("overrides", "goal", "points"),
     [
@@ -55,6 +57,7 @@ def test_trials_skip_the_evaluations_that_no_score_uses(overrides, goal, points)
     assert plan_economy(contender, goal).of_trials.get("evaluate.points") == points
 
 
+@pytest.mark.slow
 def test_final_runs_evaluate_all_points_of_few_samples_and_trials_are_logged(tmp_path):
     words = [*SMALL.split(), "trials=1", "seeds=1", "final_seeds=1", f"output={tmp_path}"]
     tune(words)
@@ -67,6 +70,7 @@ def test_final_runs_evaluate_all_points_of_few_samples_and_trials_are_logged(tmp
     assert (tmp_path / "trials.log").read_text() == log
 
 
+@pytest.mark.slow
 def test_a_tuning_compiles_one_training_program_for_each_method(tmp_path, monkeypatch):
     compiled, compile_program = [], jax.stages.Lowered.compile
 
@@ -84,6 +88,7 @@ def test_a_tuning_compiles_one_training_program_for_each_method(tmp_path, monkey
     assert compiled.count("@jit_take_chain") == 2
 
 
+@pytest.mark.slow
 def test_workloads_share_an_executor_unless_they_need_other_processes():
     simulated, wider, real = ([compose(line.split())] for line in (SMALL, f"{SMALL} cluster=wan", "launcher=ray"))
     with SharedExecutor(Console(quiet=True)) as executors:
@@ -98,6 +103,7 @@ def test_workloads_share_an_executor_unless_they_need_other_processes():
 RIVALS = "launcher=sim optimizer=agn,downpour optimizer.window=1 model=logistic workers=2 steps=150 target=0.7"
 
 
+@pytest.mark.slow
 def test_only_whole_final_runs_evaluate_the_average_which_all_programs_keep(tmp_path, monkeypatch):
     reads, read = [], loading.load_dataset
     monkeypatch.setattr(loading, "load_dataset", lambda *given: reads.append(given) or read(*given))
@@ -111,6 +117,7 @@ def test_only_whole_final_runs_evaluate_the_average_which_all_programs_keep(tmp_
     assert len(reads) == 1
 
 
+@pytest.mark.slow
 def test_long_runs_keep_an_average_only_in_the_end():
     (contender,) = build_contenders(Overrides.parse(SMALL))
     economy = plan_economy(contender, TIME, has_rivals=True)
@@ -118,6 +125,7 @@ def test_long_runs_keep_an_average_only_in_the_end():
     assert dict(economy.of_finals) == {"evaluate.average": "polynomial"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("goal", "share"), [(FINAL, "0.4"), (TIME._replace(equal=False), None)])
 def test_averaged_weights_raise_the_share_only_where_it_decides_the_points(monkeypatch, goal, share):
     monkeypatch.setattr("distopt.training.evaluation.evaluation_budget.AMPLE", 0)
@@ -125,6 +133,7 @@ def test_averaged_weights_raise_the_share_only_where_it_decides_the_points(monke
     assert plan_economy(contender, goal, has_rivals=True).of_finals.get("evaluate.share") == share
 
 
+@pytest.mark.slow
 def test_a_relative_target_comes_from_whole_curves(tmp_path):
     tune([*SMALL.split(), "target=95%", "trials=1", "seeds=1", "final_seeds=1", f"output={tmp_path}"])
     untimed = [run.config["evaluate"] for run in load_all([tmp_path])[0] if run.config["evaluate"]["start"] is None]
@@ -139,6 +148,7 @@ def test_more_seeds_are_evaluated_from_a_third_of_the_fastest_time():
         assert not goal.skip_evaluations(earlier)
 
 
+@pytest.mark.slow
 def test_skipped_evaluations_change_no_score(tmp_path, monkeypatch):
     def tune_and_count(output):
         result = tune([*RIVALS.split(), "trials=2", "seeds=1", f"output={output}"])

@@ -96,6 +96,7 @@ def test_a_shared_search_has_one_result():
     assert (count_seeds(fast), count_seeds(slow)) == ({"a": 6, "one": 48}, {"a": 48, "one": 48})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("searches", [1, 3])
 def test_equal_methods_are_seldom_separated_although_their_searches_have_luck(searches):
     rng = np.random.default_rng(0)

@@ -37,6 +37,7 @@ def test_the_relations_cover_the_methods_of_the_thesis():
     assert len(RELATIONS) >= 26
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", RELATIONS)
 def test_a_method_is_its_special_case(key, tmp_path):
     name, other = key.split("-")
@@ -53,6 +54,7 @@ def test_a_method_is_its_special_case(key, tmp_path):
     assert final(name, relation.set) == pytest.approx(final(relation.other, relation.when), abs=2e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", RELATIONS)
 def test_a_special_case_is_recognized_beside_the_users_inner_settings(key):
     name, other = key.split("-")

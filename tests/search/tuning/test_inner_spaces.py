@@ -14,6 +14,8 @@ from distopt.search.tuning.contenders import build_contenders
 from distopt.search.tuning.settings import Settings
 from distopt.search.tuning.workload import build_workload, enter_methods
 
+pytestmark = pytest.mark.slow
+
 ADAM = {"local.b1": "0.45", "local.b2": "0.98", "local.clip_norm": "0.5"}
 BOWL = "launcher=sim model=quadratic dataset=none epochs=null steps=200 workers=1 local=adam target=1e-4 within=2"
 

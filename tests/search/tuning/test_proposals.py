@@ -60,6 +60,7 @@ def test_the_nearest_value_stands_for_a_default(dimension, default, nearest):
     assert find_nearest(dimension, default) == nearest
 
 
+@pytest.mark.slow
 def test_listed_numbers_are_ordered():
     origins = search(f"optimizer=agn {WINDOWS}", lambda s: 1 + distance(s, 1, 0.001), is_asynchronous=False)
     windows = [setting[WINDOW] for setting in select(origins, "defaults", "bracket", "stride")]
@@ -67,11 +68,13 @@ def test_listed_numbers_are_ordered():
     assert {setting[WINDOW] for setting in select(origins, "refined")[:5]} <= {"1", "2"}
 
 
+@pytest.mark.slow
 def test_trials_that_are_left_try_the_rest_of_a_list():
     listed = f"optimizer=agn {RATE}=0.1 {WINDOW}=range(1,30)"
     assert len(search(listed, lambda _: 1, trials=99)) == 29
 
 
+@pytest.mark.slow
 def test_unstable_defaults_do_not_keep_the_search_at_tiny_rates():
     def seconds(setting):
         """Less momentum is slower at an equal rate, and allows a far higher one."""
@@ -88,6 +91,7 @@ def test_the_bracket_goes_on_below_rates_that_all_diverge():
     assert rates(origins)[-1] < 2e-5
 
 
+@pytest.mark.slow
 def test_a_step_there_and_back_costs_no_trial():
     tried = sorted(rates(search(f"optimizer=agn {WINDOW}=2", lambda s: 1 + abs(log2(float(s[RATE]) / 1.3e-5)), 40)))
     assert min(map(float.__truediv__, tried[1:], tried)) > 1.01
@@ -103,6 +107,7 @@ def test_each_number_is_tried_on_both_sides_of_its_best_value():
     assert not list(list_edges(best, origins, domain_of("optimizer=diloco")))
 
 
+@pytest.mark.slow
 def test_it_leaves_the_ranges_down_to_window_1_and_momentum_0_and_then_ends():
     def seconds(setting):
         return log(float(setting[RATE]) / 0.3) ** 2 + int(setting[WINDOW]) + float(setting[MOMENTUM])
@@ -114,6 +119,7 @@ def test_it_leaves_the_ranges_down_to_window_1_and_momentum_0_and_then_ends():
     assert len(origins) < 200
 
 
+@pytest.mark.slow
 def test_it_approaches_a_bound_that_is_not_valid():
     origins = search(f"optimizer=diloco {WINDOW}=2", lambda setting: 3 - float(setting[MOMENTUM]), trials=200)
     assert 0.99 < max(float(setting[MOMENTUM]) for setting in origins) < 1
@@ -138,6 +144,7 @@ def test_another_seed_has_other_rates_after_the_defaults():
     assert set(first) & set(second) == {0.001}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("restarts", "least"), [(0, 3), (1, 1)])
 def test_the_other_inner_optimizer_is_tuned_although_its_bracket_ranks_last(restarts, least):
     def seconds(setting):
@@ -153,6 +160,7 @@ def test_the_rate_is_bracketed_at_a_window_that_follows_the_workers():
     assert {setting[WINDOW] for setting in settings[:5]} == {"64"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("optimizer", ["diloco", "adag", "agn"])
 def test_with_many_workers_a_short_window_is_found_within_twelve_trials(optimizer):
     def seconds(setting):
@@ -176,22 +184,26 @@ def test_a_method_keeps_its_own_start_if_it_refuses_the_window_of_its_special_ca
     assert {setting[WINDOW] for setting in select(origins, "bracket") if setting[MOMENTUM] != "0"} == {"64"}
 
 
+@pytest.mark.slow
 def test_with_many_workers_the_rate_of_each_inner_optimizer_is_bracketed():
     bracketed = select(search("optimizer=averaging workers=64", far), "bracket")
     assert {setting.get("local") for setting in bracketed} == {None, "sgd"}
 
 
+@pytest.mark.slow
 def test_with_many_workers_fedbuff_also_starts_as_agn():
     agn = {"optimizer.buffer": "1", "optimizer.exponent": "0", "optimizer.learning_rate": "0.015625"}
     settings = search("optimizer=fedbuff local=adam workers=64", far, trials=6)
     assert rates(each for each in settings if agn.items() <= each.items()) == [0.001, 0.004, 0.016, 0.064, 0.256]
 
 
+@pytest.mark.slow
 def test_the_users_windows_do_not_follow_the_workers():
     origins = search(f"optimizer=agn workers=64 {WINDOW}=tag(log,interval(2,12))", far, trials=60)
     assert all(2 <= int(setting[WINDOW]) <= 12 for setting in select(origins, "defaults", "bracket"))
 
 
+@pytest.mark.slow
 def test_a_window_that_multiplies_the_batch_moves_with_rate_and_momentum():
     origins = search("optimizer=synchronous", lambda setting: 1 + distance(setting, 1, 0.016))
     first = next(setting for setting in select(origins, "stride") if setting[WINDOW] != "1")
@@ -220,6 +232,7 @@ def test_an_asynchronous_method_tries_the_shortest_window_with_lower_rates(optim
     assert (min(map(seconds, search(f"optimizer={optimizer}", seconds, trials=10))) < 1.1) == is_found
 
 
+@pytest.mark.slow
 def test_with_staleness_a_shorter_window_may_take_a_lower_rate():
     def seconds(setting):
         window = int(setting[WINDOW])
@@ -229,6 +242,7 @@ def test_with_staleness_a_shorter_window_may_take_a_lower_rate():
     assert 0.00025 in rates(each for each in select(origins, "stride") if each[WINDOW] == "2")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [4, 32])
 def test_a_range_is_entered_from_its_special_case(workers):
     def seconds(setting):
@@ -238,6 +252,7 @@ def test_a_range_is_entered_from_its_special_case(workers):
     assert min(map(seconds, search(f"optimizer=adag workers={workers}", seconds, trials=24))) < 1.1
 
 
+@pytest.mark.slow
 def test_a_search_goes_on_from_an_inner_optimizer_that_only_a_special_case_has_lent():
     lent = Overrides.parse(f"{WINDOW}=4 local=sgd {RATE}=0.1")
     search, _ = open_search(lambda setting, _: score(1.0 if setting == lent else 2.0), trials=40)

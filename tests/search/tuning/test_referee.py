@@ -13,7 +13,8 @@ from distopt.analysis.comparison.sources import gather
 from distopt.analysis.repeat import repeat_run
 from distopt.commands.tune import render_answer
 from distopt.runs.results import load_all
-from tests.marks import repetition
+
+pytestmark = pytest.mark.slow
 
 NOISY = "launcher=sim model=quadratic model.noise=1 dataset=none workers=2 local=sgd optimizer.window=2 within=3"
 NOISY += " steps=1000 metric=loss seeds=1"
@@ -47,8 +48,8 @@ def project(tmp_path, monkeypatch):
     "overrides",
     [
         "optimizer=averaging,./placebo.py:declared",
-        repetition("optimizer=averaging,./placebo.py:declared target=0.006 seed=100"),
-        repetition("optimizer=averaging,./placebo.py:declared target=null"),
+        "optimizer=averaging,./placebo.py:declared target=0.006 seed=100",
+        "optimizer=averaging,./placebo.py:declared target=null",
     ],
 )
 def test_a_placebo_that_averages_its_weights_never_wins_without_the_remark(overrides):

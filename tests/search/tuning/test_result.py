@@ -40,6 +40,7 @@ def moved(result, tmp_path):
     return shutil.copytree(result.folder, tmp_path / "elsewhere")
 
 
+@pytest.mark.slow
 def test_every_table_has_the_times_of_the_tuning(result, moved):
     assert result.table["workers"].tolist() == [2, 2, 2, 4, 4, 4]
     assert np.isfinite(result.table["time_to_target_s_low"]).tolist() == [True, True, False] * 2
@@ -49,6 +50,7 @@ def test_every_table_has_the_times_of_the_tuning(result, moved):
     assert ({*rows["metric"]}, {*rows["target"]}) == ({"test accuracy"}, {0.8})
 
 
+@pytest.mark.slow
 def test_terminal_and_report_show_them_with_the_audit(result, moved, capsys):
     runs = [*moved.glob("*/*/run.json")]
     assert main(["tune", *WORDS, f"output={moved}"]) == 1
@@ -66,6 +68,7 @@ def test_terminal_and_report_show_them_with_the_audit(result, moved, capsys):
     assert report.count("(chosen)") == 4
 
 
+@pytest.mark.slow
 def test_the_scaling_figure_draws_them(result):
     times, speedups, curves = (
         {line.get_label(): line for line in axes.lines} for axes in figures([result], names="scaling")["scaling"].axes
@@ -77,6 +80,7 @@ def test_the_scaling_figure_draws_them(result):
     assert times["adag"].get_color() == color("adag") == curves["adag (validation)"].get_color()
 
 
+@pytest.mark.slow
 def test_the_report_works_in_a_browser_also_without_final_runs(moved):
     if (path := executable()) is None:
         pytest.skip("no browser is installed")
@@ -91,6 +95,7 @@ def test_the_report_works_in_a_browser_also_without_final_runs(moved):
             assert wrong == []
 
 
+@pytest.mark.slow
 def test_another_target_is_scored_in_the_same_way_and_trials_come_on_request(result):
     own, near, easier = (distopt.compare(result, target=each).query("runs > 0") for each in (None, 0.8 + 1e-9, 0.3))
     assert near["time_to_target_s"].tolist() == own["time_to_target_s"].tolist()
@@ -98,12 +103,14 @@ def test_another_target_is_scored_in_the_same_way_and_trials_come_on_request(res
     assert distopt.compare(result, trials=True)["runs"].sum() == len([*result.folder.glob("*/*/run.json")]) > 24
 
 
+@pytest.mark.slow
 def test_a_tuning_without_a_record_is_rebuilt_from_its_runs(result, moved):
     for path in moved.glob(f"*/{record.NAME}"):
         path.unlink()
     pd.testing.assert_frame_equal(distopt.compare(moved)[TIMES], result.table[TIMES])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("damage", [{"searches": []}, {"goal": 3}, {"workload": {}}, {"special": 1}])
 def test_a_damaged_record_is_named(moved, capsys, damage):
     path = moved / "workers-2" / record.NAME

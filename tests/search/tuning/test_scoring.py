@@ -65,6 +65,7 @@ def chain(error, context):
     return error
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("error", "place", "stage"),
     [
@@ -88,6 +89,7 @@ def test_a_run_that_the_machine_fails_is_repeated_and_then_stops_the_tuning(tmp_
     assert tune(tmp_path / "twice") == answer
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "error",
     [ConfigError("refused"), ZeroDivisionError(), wrap_error(ValueError("not a probability"))],
@@ -98,6 +100,7 @@ def test_a_settings_own_failure_is_a_score(tmp_path, monkeypatch, error):
     assert tune(tmp_path)[1] == 1
 
 
+@pytest.mark.slow
 def test_a_refusal_after_a_failure_of_the_machine_is_no_score(tmp_path, monkeypatch):
     fail_launches(monkeypatch, {1}, Lost("the node is gone"))
     fail_launches(monkeypatch, {2}, ConfigError("too few nodes"), (runner, "build_runs"))
@@ -105,6 +108,7 @@ def test_a_refusal_after_a_failure_of_the_machine_is_no_score(tmp_path, monkeypa
         tune(tmp_path)
 
 
+@pytest.mark.slow
 @pytest.mark.threads
 @pytest.mark.parametrize(
     ("error", "is_by_machine"),

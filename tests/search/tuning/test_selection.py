@@ -1,7 +1,11 @@
 """A search reports its result on seeds that had no part in choosing it."""
 
+import pytest
+
 import distopt
 from distopt.runs.results import load_all
+
+pytestmark = pytest.mark.slow
 
 
 def test_trials_close_choices_and_final_runs_have_seeds_of_their_own(tmp_path):

@@ -27,6 +27,7 @@ def assert_no_better(before, after, columns):
     assert [name for name in ("index", "tier", *columns) if new[name] < old[name] - 1e-9] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unit", ["search", "seed", "unequal", "final"])
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(METHODS, st.integers(0, 2), TIMES)
@@ -45,6 +46,7 @@ def test_a_worse_search_never_improves_a_standing(unit, times, which, to):
     assert won or not wins
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None, derandomize=True)
 @given(METHODS, METHODS, st.integers(0, 2), TIMES)
 def test_nor_over_the_workloads_of_a_cluster(one, other, which, to):

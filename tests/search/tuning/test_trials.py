@@ -9,6 +9,8 @@ from distopt.search.tuning.contenders import Contender, build_contenders
 from distopt.search.tuning.journal import journal
 from distopt.search.tuning.trials import Trials
 
+pytestmark = pytest.mark.slow
+
 WORDS = ["optimizer=agn", "launcher=sim", "model=booth", "dataset=none", "local=sgd", "steps=6"]
 
 

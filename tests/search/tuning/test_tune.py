@@ -9,6 +9,8 @@ import pytest
 from distopt.cli import main
 from distopt.runs import results
 
+pytestmark = pytest.mark.slow
+
 SMALL = ["launcher=sim", "model=booth", "dataset=none", "local=sgd", "workers=2", "stop.updates=6", "evaluate.points=2"]
 SMALL += ["optimizer.window=2", "seeds=1", "final_seeds=1"]
 

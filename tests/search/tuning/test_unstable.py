@@ -64,6 +64,7 @@ def tune(folder, rates):
     return distopt.tune(VALLEY, f"local.learning_rate={rates} trials=3", output=str(folder), progress=False)
 
 
+@pytest.mark.slow
 def test_a_tuning_chooses_the_fastest_rate_that_lasts_the_budget(tmp_path):
     result = tune(tmp_path, "0.1,0.18,0.5")
     assert result.table["setting"].item() == "local.learning_rate=0.18"
@@ -73,6 +74,7 @@ def test_a_tuning_chooses_the_fastest_rate_that_lasts_the_budget(tmp_path):
     assert tune(tmp_path, "0.1,0.18,0.5").table.equals(result.table)
 
 
+@pytest.mark.slow
 def test_a_rate_that_ends_at_the_target_by_luck_is_not_chosen_in_the_second_search(tmp_path, monkeypatch):
     def is_unstable(run):
         return run.config["local"]["learning_rate"] > 0.15 and not run.config["stop"]["hold"]
@@ -81,6 +83,7 @@ def test_a_rate_that_ends_at_the_target_by_luck_is_not_chosen_in_the_second_sear
     assert tune(tmp_path, "0.1,0.18,0.5").table["setting"].item() == "local.learning_rate=0.1"
 
 
+@pytest.mark.slow
 def test_a_tuning_recommends_nothing_if_every_rate_explodes(tmp_path):
     result = tune(tmp_path, "0.4,0.5")
     assert result.table["setting"].item() == "no successful trial"
@@ -88,6 +91,7 @@ def test_a_tuning_recommends_nothing_if_every_rate_explodes(tmp_path):
     assert "unstable" in [finding.kind for finding in result.findings]
 
 
+@pytest.mark.slow
 def test_advice_recommends_a_rate_that_lasts_the_budget(tmp_path, capsys):
     arguments = [*VALLEY.split(), "local.learning_rate=0.1,0.18,0.5", "processes=1", f"output={tmp_path}"]
     assert main(["advise", *arguments, "--format", "json"]) == 0
@@ -115,6 +119,7 @@ def test_scores_of_the_former_format_are_read():
     assert Tuned.from_json(stored, {"agn": "agn"}).final == (score(5.0),)
 
 
+@pytest.mark.slow
 def test_a_transferred_rate_that_explodes_is_not_chosen(tmp_path):
     shared = VALLEY.replace("model.curvatures=[1,10] ", "")
     workloads = {"gentle": "model.curvatures=[1,1]", "steep": "model.curvatures=[1,10]"}

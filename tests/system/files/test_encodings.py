@@ -30,6 +30,7 @@ def read(path, content):
         return file.read()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("plain_rows", [0, 60_000], ids=["early", "late"])
 def test_a_table_is_decoded_wherever_its_accents_begin(tmp_path, plain_rows):
     tables = {encoding: make_table(words, plain_rows) for encoding, words in WORDS.items()}

@@ -4,6 +4,8 @@ import multiprocessing
 import os
 from pathlib import Path
 
+import pytest
+
 from distopt.system.files.lock import Claim
 
 
@@ -27,6 +29,7 @@ def test_one_that_is_refused_leaves_the_others_claim_alone(tmp_path: Path) -> No
     first.release()
 
 
+@pytest.mark.slow
 def test_of_many_processes_one_has_it_at_a_time(tmp_path: Path) -> None:
     """Each adds to a count only with the claim, without any other protection; no addition is lost."""
     spawn = multiprocessing.get_context("spawn")

@@ -35,6 +35,7 @@ def kept(home: Path) -> list[Path]:
     return sorted(home.glob("distopt/programs/*/*-cache"))
 
 
+@pytest.mark.slow
 def test_a_program_is_compiled_once_and_again_after_damage(tmp_path: Path) -> None:
     assert compiled(tmp_path) == 0
     assert compiled(tmp_path) > 0
@@ -57,6 +58,7 @@ def test_the_oldest_programs_go_when_there_is_no_room(tmp_path: Path, monkeypatc
     assert sorted(path.name for path in tmp_path.glob("*-cache")) == [f"{i}-cache" for i in range(5, 8)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variable", ["JAX_ENABLE_COMPILATION_CACHE", "JAX_COMPILATION_CACHE_DIR"])
 def test_the_variables_of_jax_decide(variable: str, tmp_path: Path) -> None:
     value = "false" if variable.startswith("JAX_ENABLE") else str(tmp_path / "elsewhere")
@@ -64,6 +66,7 @@ def test_the_variables_of_jax_decide(variable: str, tmp_path: Path) -> None:
     assert not kept(tmp_path)
 
 
+@pytest.mark.slow
 def test_nothing_is_kept_where_the_folder_cannot_be_made(tmp_path: Path) -> None:
     (tmp_path / "distopt").write_text("a file")
     assert compiled(tmp_path) == 0

@@ -37,6 +37,7 @@ def resident(array):
     return 1024 * int(next(line for line in lines[first:] if line.startswith("Rss:")).split()[1])
 
 
+@pytest.mark.slow
 def test_copies_are_equal_and_leave_no_file(tmp_path, monkeypatch):
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     monkeypatch.setattr("tempfile.tempdir", None)
@@ -46,6 +47,7 @@ def test_copies_are_equal_and_leave_no_file(tmp_path, monkeypatch):
     assert not [*tmp_path.iterdir()]
 
 
+@pytest.mark.slow
 @LINUX
 def test_a_large_array_is_not_resident_after_it_was_copied_or_saved(tmp_path):
     kept = scratch.Scratch().add(assorted()["large"])

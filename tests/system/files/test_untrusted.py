@@ -30,6 +30,7 @@ def test_what_unpacks_to_more_than_the_free_memory_is_refused(tmp_path: Path, mo
         read_file(path, ())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "told"),
     [

@@ -9,7 +9,7 @@ from tests.launchers.ray.recovery import hold_back, last_checkpoint
 from tests.launchers.ray.team.checks import MLP, SHARDED, assert_equals_simulation, assert_replayed, merge
 
 WHY = unavailable()
-pytestmark = [pytest.mark.ray, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
+pytestmark = [pytest.mark.slow, pytest.mark.ray, pytest.mark.skipif(WHY is not None, reason=str(WHY))]
 
 
 @pytest.fixture(scope="module")

@@ -77,6 +77,7 @@ def test_teams_that_are_split_span_few_nodes():
     assert assign_bundles([1, 1], "ba", team_size=1) == [[0], [1]]
 
 
+@pytest.mark.slow
 def test_a_node_needs_the_memory_of_its_actors(capsys):
     def predict(nodes, actors):
         overrides = [

@@ -12,9 +12,9 @@ from scripts.tools.processes import Launched
 from tests.launchers.ray.recovery import hold_back, last_checkpoint
 from tests.launchers.ray.replays import replay
 from tests.launchers.ray.team.checks import MLP, SHARDED, assert_equals_simulation, assert_replayed, merge
-from tests.marks import needs_linux, repetition
+from tests.marks import needs_linux
 
-pytestmark = pytest.mark.ray
+pytestmark = [pytest.mark.slow, pytest.mark.ray]
 
 TEAM = "launcher.actors_per_worker=2 launcher.cpus_per_actor=0.25"
 GPT = (
@@ -49,16 +49,16 @@ def as_on_gpus(monkeypatch):
     "settings",
     [
         f"{MLP} optimizer=diloco fragments.count=2 fragments.overlap=1 compression=int8 model.norm=batch",
-        repetition(f"{MLP} optimizer=easgd workers=2 evaluate.average=polynomial"),
-        repetition(f"{MLP} optimizer=aeasgd model.sharding=none"),
-        repetition(f"{MLP} optimizer=scaffold workers=3 clients.share=0.5"),
-        repetition(  # the default learning rate is unstable with PowerSGD, and amplifies rounding errors
+        f"{MLP} optimizer=easgd workers=2 evaluate.average=polynomial",
+        f"{MLP} optimizer=aeasgd model.sharding=none",
+        f"{MLP} optimizer=scaffold workers=3 clients.share=0.5",
+        (
             f"{GPT} optimizer=diloco model.sharding=pipeline micro_batch_size=4 compression=powersgd "
             "local.learning_rate=0.01"
         ),
-        repetition(f"{GPT} optimizer=adag model.sharding=tensor launcher.servers=2"),
-        repetition("optimizer=averaging optimizer.window=3 model=nets.py:build_torch local=momentum"),
-        repetition("optimizer=averaging optimizer.window=3 model=nets.py:build_nnx local=momentum"),
+        f"{GPT} optimizer=adag model.sharding=tensor launcher.servers=2",
+        "optimizer=averaging optimizer.window=3 model=nets.py:build_torch local=momentum",
+        "optimizer=averaging optimizer.window=3 model=nets.py:build_nnx local=momentum",
     ],
 )
 def test_a_team_trains_and_evaluates_as_one_process_does(tmp_path, as_on_gpus, settings):
@@ -82,9 +82,9 @@ def test_a_team_trains_and_evaluates_as_one_process_does(tmp_path, as_on_gpus, s
     ("settings", "verdict"),
     [
         ("optimizer=zealous", "identical"),
-        repetition("optimizer=halos optimizer.period=2", "identical"),
-        repetition("optimizer=downpour optimizer.fetch=2 steps=300 stop.updates=9", "identical"),
-        repetition("optimizer=diloco workers=1 launcher.devices_per_worker=4", "alike"),
+        ("optimizer=halos optimizer.period=2", "identical"),
+        ("optimizer=downpour optimizer.fetch=2 steps=300 stop.updates=9", "identical"),
+        ("optimizer=diloco workers=1 launcher.devices_per_worker=4", "alike"),
     ],
 )
 def test_teams_follow_their_leaders_and_are_replayed(tmp_path, settings, verdict):
@@ -116,9 +116,9 @@ def start_training(tmp_path, *overrides):
     ("on_loss", "number", "victim"),
     [
         ("continue", signal.SIGKILL, 1),
-        repetition("continue", signal.SIGKILL, 0),
-        repetition("replace", signal.SIGKILL, 1),
-        repetition("replace", signal.SIGSTOP, 1),
+        ("continue", signal.SIGKILL, 0),
+        ("replace", signal.SIGKILL, 1),
+        ("replace", signal.SIGSTOP, 1),
     ],
 )
 @needs_linux("direct calls, by which leaders are found")

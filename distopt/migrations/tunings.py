@@ -15,6 +15,8 @@ LACKING: Mapping[str, Any] = {
     "request": {},  # up to 0.10
     "spaces": {},  # up to 0.10
     "titles": {},  # up to 0.11; only the runs have them
+    "listed": {},  # up to 0.11, which listed only clusters and workers
+    "varied": (),  # likewise
 }
 
 

@@ -1,20 +1,20 @@
-"""A tuning from its overrides to its records. Lists of worker counts or clusters make it a study of these workloads."""
+"""A tuning from its overrides to its records. Each point of a curve is a workload, as those of a study are."""
 
-import re
 from collections.abc import Callable, Sequence
-from itertools import product
 from pathlib import Path
 
 from rich.console import Console
 
 from distopt import plugins
-from distopt.analysis.tuning.result import TuningResult
+from distopt.analysis.tuning.result import TuningResult, sort_records
 from distopt.config import request
 from distopt.config.identity import contents
 from distopt.errors import ConfigError
 from distopt.launchers.interface import is_virtual
+from distopt.schema import is_searchable
 from distopt.schema.overrides import Overrides
 from distopt.schema.spelling import quoted
+from distopt.search.points import Point, list_points, split_keys
 from distopt.search.study import file
 from distopt.search.study.carry_out import (
     Agenda,
@@ -23,8 +23,8 @@ from distopt.search.study.carry_out import (
     carry_out,
     plan_agenda,
 )
-from distopt.search.study.one_worker import share_one_worker
 from distopt.search.study.plan import Study, plan
+from distopt.search.study.shared_searches import share_searches
 from distopt.search.tuning import settings
 from distopt.search.tuning.contenders import build_contenders
 from distopt.search.tuning.workload import Entrants, Workload, build_workload
@@ -32,8 +32,6 @@ from distopt.system.files import formats
 from distopt.training.plan.loading import reusing
 
 OUTPUT = Overrides({"output": "tuning"})  # apart from other runs, as there are many
-LISTS = {"cluster": "wan,stragglers", "workers": "4,8,16"}  # with an example
-MOST = 100  # values of a list
 
 
 @plugins.frozen()
@@ -53,7 +51,8 @@ def tune(arguments: Sequence[str], config_dir: str | None = None, console: Conso
     workloads = build_workloads(request.parse_request(arguments), config_dir)
     agenda = _list_agenda(workloads)
     results = carry_out(agenda, console or Console(quiet=True))
-    return TuningResult(agenda.folder, [result.record for result in results], workloads[0].settings._asdict())
+    records = sort_records([result.record for result in results])
+    return TuningResult(agenda.folder, records, workloads[0].settings._asdict())
 
 
 def plan_study(name: str, arguments: Sequence[str], config_dir: str | None) -> Study:
@@ -108,33 +107,43 @@ def _list_agenda(workloads: Sequence[Workload]) -> Agenda:
 
 
 def build_workloads(overrides: Overrides, config_dir: str | None = None) -> list[Workload]:
-    """Return a checked workload for each combination of the listed clusters and worker counts; raises ConfigError."""
+    """Return a checked workload for each point; raises ConfigError."""
+    named_keys, overrides = split_keys(overrides)
     search, shared = settings.read_settings(OUTPUT.merge(overrides), config_dir)
-    lists = _read_lists(shared)
-    workloads: dict[tuple[str, int], Workload] = {}
-    for values in product(*lists.values()):
-        place = Overrides(dict(zip(lists, values, strict=True)))
-        name = "_".join(re.sub(r"[^\w.]+", "-", argument) for argument in place.to_args())
-        contenders = build_contenders(shared.merge(place), config_dir)
-        config = contenders[0].config()
-        if "cluster" in place and not is_virtual(config):
-            raise ConfigError(f"cluster={shared['cluster']}: only simulation uses a cluster model; set launcher=sim")
-        if place:
-            output = {"output": quoted(str(Path(config.output) / name))}
-            contenders = build_contenders(shared.merge(place, output), config_dir)
-        workload = build_workload(Entrants({"": contenders}), search, name, place)  # as one, so that none is left out
-        if "cluster" in place:  # a file that inherits from a preset has that one's name
-            workload = workload._replace(shared={**workload.shared, "cluster.name": place["cluster"]})
-        workloads[workload.shared.get("cluster.name", ""), int(workload.shared["workers"])] = workload
-    ordered = [workloads[key] for key in sorted(workloads)]
-    return share_one_worker(ordered) if len(ordered) > 1 else ordered
+    workloads = [_build_point(point, search, config_dir) for point in list_points(named_keys, shared, config_dir)]
+    if len(workloads) == 1:
+        return workloads
+    _check_one_metric(workloads)
+    varied = _list_varied_keys(workloads)
+    return share_searches([workload._replace(varied=varied) for workload in workloads])
 
 
-def _read_lists(overrides: Overrides) -> dict[str, list[str]]:
-    """Return the listed clusters and worker counts."""
-    lists = {}
-    for key in sorted(request.select_sweeps(overrides).keys() & LISTS):
-        lists[key] = request.list_values(key, overrides[key], MOST + 1)
-        if not 0 < len(lists[key]) <= MOST:
-            raise ConfigError(f"{key}={overrides[key]}: give a list of up to {MOST}, such as {key}={LISTS[key]}")
-    return lists
+def _build_point(point: Point, search: settings.Settings, config_dir: str | None) -> Workload:
+    values = Overrides(point.values)
+    contenders = build_contenders(point.request, config_dir)
+    config = contenders[0].config()
+    if values.select("cluster") and not is_virtual(config):
+        raise ConfigError(f"{values.select('cluster')}: only simulation uses a cluster model; set launcher=sim")
+    if values:
+        output = {"output": quoted(str(Path(config.output) / point.name))}
+        contenders = build_contenders(point.request.merge(output), config_dir)
+    pinned = tuple(filter(is_searchable, values))
+    contenders = [contender._replace(pinned=pinned) for contender in contenders]
+    workload = build_workload(Entrants({"": contenders}), search, point.name, values)  # as one: none is left out
+    if "cluster" in values:  # a file that inherits from a preset has that one's name
+        workload = workload._replace(shared={**workload.shared, "cluster.name": point.request["cluster"]})
+    return workload._replace(listed=point.values)
+
+
+def _check_one_metric(workloads: Sequence[Workload]) -> None:
+    first, *others = workloads
+    for other in others:
+        if other.goal.measure != first.goal.measure:
+            fact = f"is judged by the {other.goal.measure}, and {first.overrides} by the {first.goal.measure}"
+            raise ConfigError(f"{other.overrides}: {fact}; give a metric that both have, or write a study")
+
+
+def _list_varied_keys(workloads: Sequence[Workload]) -> tuple[str, ...]:
+    """Return the settings in which workloads differ: the listed ones, and all that follow from these."""
+    keys = set().union(*(workload.shared for workload in workloads))
+    return tuple(key for key in sorted(keys) if len({workload.shared.get(key) for workload in workloads}) > 1)

@@ -4,8 +4,9 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 
 from distopt.analysis.comparison.contenders import RELEASE, is_method_setting
-from distopt.analysis.comparison.grouping import Configuration, natural_key, settings
+from distopt.analysis.comparison.grouping import Configuration, settings
 from distopt.analysis.findings import EDGE, Finding
+from distopt.analysis.labels import natural_key
 from distopt.analysis.standings import Standings
 
 

@@ -8,6 +8,7 @@ import pandas as pd
 from distopt.analysis.comparison.contenders import OPTIMIZER, RELEASE
 from distopt.analysis.comparison.grouping import Group, differing, find_unequal, with_names
 from distopt.errors import ResultsError, listed
+from distopt.schema import GROUPS
 
 
 def list_row_settings(groups: Sequence[Group]) -> list[dict[str, str]]:
@@ -20,9 +21,9 @@ def list_row_settings(groups: Sequence[Group]) -> list[dict[str, str]]:
     rows = []
     for group in groups:
         if group.tuning:
-            for row in group.tuning.table.to_dict("records"):
-                workload = {"workers": str(row["workers"]), "cluster.name": str(row["cluster"])}
-                rows.append({OPTIMIZER: str(row["optimizer"]), **workload})
+            for record in group.tuning.records:
+                point = {f"{key}.name" if key in GROUPS else key: value for key, value in record.point.items()}
+                rows += [{OPTIMIZER: str(place.name), **point} for place in record.standings.places]
         else:
             rows += [next(of_runs) | {OPTIMIZER: each.optimizer} for each in group.configurations]
     return rows

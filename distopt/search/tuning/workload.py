@@ -47,6 +47,8 @@ class Workload(NamedTuple):
     contents: Mapping[str, str] = {}  # of the first contender's inputs
     request: Mapping[str, str] = {}  # see `read_request`
     data_lines: Sequence[str] = ()  # how the user's data were read, and what was left out
+    listed: Mapping[str, str] = {}  # this and the next: see `Record`
+    varied: Sequence[str] = ()
     # The rest describes it in the tables of a study.
     cluster: str = ""  # with the number of workers, for readers
     cluster_id: str = ""  # equal for workloads with the same cluster and workers

@@ -1,9 +1,12 @@
-"""One worker uses no network, so the workloads of a tuning on which its steps are equal share its search."""
+"""The workloads of a tuning share the search of a method that is the same on them.
+
+That is one which lacks the listed setting, or one worker, which uses no network.
+"""
 
 import json
 import os
 import shutil
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from pathlib import Path
 
 from distopt.analysis.tuning.tuned import Tuned
@@ -18,20 +21,28 @@ from distopt.training.spec.resolve import resolve_exchange
 VARIATION = ("law", "cv", "spread")  # of a step's time, which leaves its mean alone
 
 
-def share_one_worker(workloads: Sequence[Workload]) -> list[Workload]:
-    """Return workloads that differ only in cluster and workers, with the first one's one-worker contenders.
+def share_searches(workloads: Sequence[Workload]) -> list[Workload]:
+    """Return workloads in which contenders that make the same runs are one.
 
-    Their runs then lie in the folder of that workload, where the others find them finished.
+    Its runs lie in the folder of one workload, where the others find them finished. A folder that exists comes first,
+    so that a value can be added to a list.
     """
-    firsts: dict[tuple[str, str], Contender] = {}
+    owners: dict[Hashable, Contender] = {}
+    for workload in sorted(workloads, key=lambda workload: not workload.folder.is_dir()):
+        for contender in workload.contenders:
+            owners.setdefault(_identify_runs(contender), contender)
     shared = []
     for workload in workloads:
-        contenders = []
-        for contender in workload.contenders:
-            steps = _describe_steps(contender)
-            contenders.append(firsts.setdefault((contender.label, steps), contender) if steps else contender)
+        contenders = [owners[_identify_runs(contender)] for contender in workload.contenders]
         shared.append(workload._replace(contenders=contenders))
     return shared
+
+
+def _identify_runs(contender: Contender) -> Hashable:
+    overrides = contender.overrides.without("output")
+    if steps := _describe_steps(contender):
+        return contender.label, overrides.without("workers", "cluster"), steps
+    return contender.label, overrides
 
 
 def _describe_steps(contender: Contender) -> str:

@@ -112,6 +112,20 @@ def test_of_settings_that_all_miss_the_one_that_ends_best_is_shown(tmp_path):
     assert read_statements(tmp_path, target=0.8) == ["AGN leads. ADAG misses the target, ending at 0.7."]
 
 
+def test_a_near_miss_is_not_rounded_to_the_target(tmp_path):
+    write_run(tmp_path, "agn")
+    write_run(tmp_path, "adag", 0.7996)
+    assert read_statements(tmp_path, target=0.8) == ["AGN leads. ADAG misses the target, ending at 0.7996."]
+
+
+def test_many_misses_are_given_by_the_range_of_their_final_values(tmp_path):
+    write_run(tmp_path, "agn")
+    for name, final in {"adag": 0.3, "downpour": 0.7, "dynsgd": 0.5, "easgd": 0.4, "aeasgd": 0.6}.items():
+        write_run(tmp_path, name, final)
+    (statement,) = read_statements(tmp_path, target=0.8)
+    assert statement.endswith("miss the target, ending at 0.3 to 0.7.")
+
+
 def test_a_long_command_is_continued_as_in_a_shell():
     words = ["distopt", "run", *(f"optimizer.setting_{i}=[1, {i}]" for i in range(9))]
     lines = list(wrap_command(words, 100))

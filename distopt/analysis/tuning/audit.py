@@ -90,7 +90,7 @@ def list_instabilities(own: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, 
     if relapsed := [score for score in finals if score.unstable and not score.has_exploded]:
         outcome = "are unstable" if goal.target is None else "are unstable, although they end at the target"
         yield "relapse", f"{len(relapsed)} of {len(finals)} final runs {outcome}{_name_runs(relapsed)}"
-    if count_exploded_trials([search for search in own if search.chosen is None], goal):
+    if count_exploded_trials([search for search in own if not search.has_scored], goal):
         yield "unstable", "trials reach the target and then become unstable"
 
 
@@ -125,7 +125,7 @@ def _of_goal(searches: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]
         yield "trivial", f"{what} is no better than {predictor} ({name} {value:.4g}); {remedy}"
     if goal.target is None:
         return
-    if all(each.chosen is None for each in searches):
+    if not any(search.has_scored for search in searches):
         cause = f"nobody reached the target: the best {name} was {best:.4g}"
         if goal.sign * best <= goal.sign * goal.target:
             rule = f"no setting kept the target from a time t until {HOLD} t with enough of its seeds"

@@ -1,5 +1,6 @@
 """The result of one search, as plain values that pass between processes and into files."""
 
+import math
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import PurePath
 from typing import Any, NamedTuple
@@ -30,7 +31,7 @@ class Tuned(NamedTuple):
     search: int  # the number of the repetition, from 0
     trials: tuple[Trial, ...] = ()
     default: tuple[Score, ...] = ()  # of the trial with the untuned defaults, unless a pruner dropped it
-    chosen: Overrides | None = None  # None: no trial finished, or reached the target
+    chosen: Overrides | None = None  # None: no trial ended with a value
     final: tuple[Score, ...] = ()  # of the chosen setting, with other seeds and on other held-out samples
     samples: int = 0  # drawn in all runs but the final ones
     edges: Overrides = NO_OVERRIDES  # the chosen overrides beyond which valid values were not tried
@@ -56,6 +57,11 @@ class Tuned(NamedTuple):
     def scores(self) -> tuple[Score, ...]:
         """The runs by which the setting was chosen."""
         return next((trial.scores for trial in self.trials if trial.setting == self.chosen), ())
+
+    @property
+    def has_scored(self) -> bool:
+        """Whether most runs of the chosen trial have a score, or most final runs; else the search has missed."""
+        return _are_mostly_scored(self.scores) or _are_mostly_scored(self.final)
 
     @property
     def portable(self) -> "Tuned":
@@ -91,6 +97,10 @@ class Tuned(NamedTuple):
         )
 
 
+def _are_mostly_scored(runs: Sequence[Score]) -> bool:
+    return 2 * sum(math.isfinite(run.value) for run in runs) > len(runs)
+
+
 def _bare(scores: Iterable[Score]) -> tuple[Score, ...]:
     return tuple(each._replace(folder=None) for each in scores)
 
@@ -108,6 +118,14 @@ def find_median_score(scores: Sequence[Score], goal: Goal) -> Score:
 def ranked(trials: Iterable[Trial], goal: Goal) -> list[Trial]:
     """Return trials from the best to the worst; of equal ones the earlier comes first."""
     return sorted(trials, key=lambda trial: goal.cost(trial.scores))
+
+
+def find_nearest_miss(trials: Iterable[Trial], goal: Goal) -> Overrides | None:
+    """Return the setting that reports a search in which no trial holds the target; None if all have collapsed."""
+    for trial in ranked(trials, goal):
+        if all(math.isfinite(run.last) and not run.unstable for run in trial.scores):
+            return trial.setting
+    return None
 
 
 def by_label(found: Iterable[Tuned]) -> dict[str, list[Tuned]]:

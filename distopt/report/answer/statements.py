@@ -176,19 +176,42 @@ def _name_side(place: Place) -> str:
 
 
 def _describe_setbacks(standings: Standings, names: Names) -> Iterator[str]:
-    """Yield who has no result to compare."""
-    for setback, (singular, plural) in SETBACKS.items():
-        places = [place for place in standings.places if place.estimate.setback is setback]
-        if not places:
-            continue
-        sentence = f"{_name_places(places, names)} {singular if len(places) == 1 else plural}"
-        yield sentence + _describe_ends(places) if standings.measure.is_timed and places[0].is_ranked else sentence
+    """Yield who has no result to compare. After a miss, the final values tell how near it came."""
+    target = standings.measure.target
+    for setback in SETBACKS:
+        with_value, without_value = [], []
+        for place in standings.places:
+            if place.estimate.setback is not setback:
+                continue
+            if target is not None and place.is_ranked and math.isfinite(place.entry.final):
+                with_value.append(place)
+            else:
+                without_value.append(place)
+        if with_value and target is not None:
+            yield f"{_name_setback(with_value, setback, names)}, ending at {_describe_ends(with_value, target)}"
+        if without_value:
+            yield _name_setback(without_value, setback, names)
 
 
-def _describe_ends(places: Sequence[Place]) -> str:
-    """Return the final values, which tell a collapse from a near miss."""
-    finals = [f"{place.entry.final:.3g}" for place in places if math.isfinite(place.entry.final)]
-    return f", ending at {join_names(finals)}" if len(finals) == len(places) <= NAMED else ""
+def _name_setback(places: Sequence[Place], setback: Setback, names: Names) -> str:
+    singular, plural = SETBACKS[setback]
+    return f"{_name_places(places, names)} {singular if len(places) == 1 else plural}"
+
+
+def _describe_ends(places: Sequence[Place], target: float) -> str:
+    finals = [place.entry.final for place in places]
+    if len(finals) > NAMED:
+        return f"{_format_end(min(finals), target)} to {_format_end(max(finals), target)}"
+    return join_names([_format_end(final, target) for final in finals])
+
+
+def _format_end(final: float, target: float) -> str:
+    """Return a final value with three digits, or with as many as keep it on its side of the target."""
+    for digits in range(3, 9):
+        text = f"{final:.{digits}g}"
+        if (float(text) - target) * (final - target) > 0:
+            return text
+    return f"{final:.3g}"
 
 
 def _name_places(places: Sequence[Place], names: Names, *, in_sentence: bool = False) -> str:

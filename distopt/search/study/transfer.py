@@ -27,6 +27,7 @@ def offered(
         for each in searches
         if (each.label, each.search) == (search.label, search.search)
         and each.chosen is not None
+        and each.has_scored
         and [*_keys(_contender(other, each.label))] == [*_keys(own)]
         and own.permits(each.chosen)
         and own.accepts(each.chosen)

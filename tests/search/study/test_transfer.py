@@ -47,9 +47,9 @@ def test_a_stuck_search_takes_the_setting_of_a_related_workload(tmp_path):
         return pd.read_csv(output / "workloads.csv", index_col="workload")
 
     study_of(tmp_path, WORKLOADS)
-    assert main(command) == 1
+    assert main(command) == 0
     before = rows_without_runs()
-    assert before.loc["booth_stuck", "setting"] == "no successful trial"
+    assert before.loc["booth_stuck", "time_to_target_s"] == float("inf")
 
     study_of(tmp_path, f"transfer: [booth_*]\n{WORKLOADS}")
     assert main(command) == 0

@@ -53,7 +53,7 @@ def test_every_table_has_the_times_of_the_tuning(result, moved):
 @pytest.mark.slow
 def test_terminal_and_report_show_them_with_the_audit(result, moved, capsys):
     runs = [*moved.glob("*/*/run.json")]
-    assert main(["tune", *WORDS, f"output={moved}"]) == 1
+    assert main(["tune", *WORDS, f"output={moved}"]) == 0
     tuned = capsys.readouterr().out
     assert [*moved.glob("*/*/run.json")] == runs
     assert f"figure: {moved / 'plots' / 'scaling.png'}" in tuned
@@ -61,11 +61,11 @@ def test_terminal_and_report_show_them_with_the_audit(result, moved, capsys):
     compared = capsys.readouterr().out
     assert max(len(line) for line in (tuned + compared).splitlines() if str(moved) not in line) <= 120
     report = html.unescape((moved / "report.html").read_text(encoding="utf-8"))
-    expected = ["> 0.500", "4 workers: AGN leads. ADAG adds nothing to AGN. DiLoCo misses the target."]
+    expected = ["> 0.500", "4 workers: AGN leads. ADAG adds nothing to AGN. DiLoCo misses the target, ending at 0."]
     for text in (tuned, compared, report):
         assert [words for words in expected if words not in text] == []
     assert all(with_interval("time_to_target_s", row) in compared for row in result.table.to_dict("records"))
-    assert report.count("(chosen)") == 4
+    assert report.count("(chosen)") == 6
 
 
 @pytest.mark.slow
@@ -88,7 +88,7 @@ def test_the_report_works_in_a_browser_also_without_final_runs(moved):
         shutil.rmtree(folder)
     assert main(["report", str(moved), "--output", str(moved / "bare.html")]) == 0
     with launched(path) as browser:
-        for name, runs in (("report.html", 24), ("bare.html", 0)):
+        for name, runs in (("report.html", 36), ("bare.html", 0)):
             page, wrong = show(browser, moved / name)
             assert page.locator("#count").inner_text() == f"6 of 6 configurations, {runs} of {runs} runs"
             assert page.evaluate("document.querySelector('img.figure').naturalWidth") > 0
@@ -99,8 +99,10 @@ def test_the_report_works_in_a_browser_also_without_final_runs(moved):
 def test_another_target_is_scored_in_the_same_way_and_trials_come_on_request(result):
     own, near, easier = (distopt.compare(result, target=each).query("runs > 0") for each in (None, 0.8 + 1e-9, 0.3))
     assert near["time_to_target_s"].tolist() == own["time_to_target_s"].tolist()
+    assert own["configuration"].str.startswith("diloco").sum() == 2
+    own, easier = (rows[~rows["configuration"].str.startswith("diloco")] for rows in (own, easier))
     assert (easier["time_to_target_s"].to_numpy() < own["time_to_target_s"].to_numpy()).all()
-    assert distopt.compare(result, trials=True)["runs"].sum() == len([*result.folder.glob("*/*/run.json")]) > 24
+    assert distopt.compare(result, trials=True)["runs"].sum() == len([*result.folder.glob("*/*/run.json")]) > 36
 
 
 @pytest.mark.slow

@@ -4,6 +4,7 @@ import json
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pytest
 
 from distopt.cli import main
@@ -109,6 +110,15 @@ def test_a_target_that_nobody_reaches_is_told_with_the_best_value(capsys, tmp_pa
     told = timed(capsys, tmp_path, "optimizer=agn", "stop.seconds=0.05", "trials=2", "target=1e-9")
     assert told["winner"] is None
     assert "nobody reached the target: the best loss was" in told["findings"][0]["words"]
+
+
+def test_the_nearest_miss_gets_final_runs_and_a_value(capsys, tmp_path):
+    words = ["optimizer=agn", "stop.seconds=0.05", "target=1e-9", "local.learning_rate=0.001,1e9,0.01", "trials=5"]
+    assert main(["tune", *TIMED, f"output={tmp_path}", *words, "final_seeds=1", "processes=1"]) == 0
+    (final,) = [run for run in results.load_all([tmp_path])[0] if run.seed == 1]
+    assert final.config["local"]["learning_rate"] == 0.01
+    at_budget = np.interp(0.05, final.evals["time_s"], final.evals["loss"])
+    assert f" misses the target, ending at {at_budget:.3g}." in capsys.readouterr().out
 
 
 def test_a_best_value_at_the_end_of_a_list_is_on_an_edge(capsys, tmp_path):

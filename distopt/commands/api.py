@@ -6,11 +6,13 @@ from contextlib import AbstractContextManager
 from os import PathLike
 from typing import TYPE_CHECKING, Any
 
+from omegaconf import DictConfig
 from rich.console import Console
 
 from distopt import plugins
-from distopt.config import combine, compose, python, recorded
+from distopt.config import combine, compose, from_plain, python, recorded
 from distopt.config.combinations import labels
+from distopt.config.composition import renew_request
 from distopt.errors import ConfigError, listed
 from distopt.runner import run as runner
 from distopt.runner.display import Terminal, WarningsOnly
@@ -51,7 +53,8 @@ def run(parts: Sequence[Any], folder: Folder) -> TrainedRun:
     if python.is_whole(config := parts[0]):
         if any(parts[1:]) or folder:
             raise ConfigError("a whole configuration takes no overrides; change it, as in {**run.config, 'seed': 1}")
-        return _train_with_warnings(config)
+        whole = config if isinstance(config, DictConfig) else from_plain(config)
+        return _train_with_warnings(renew_request(whole))
     given = python.command(parts, folder)
     with _recording(["run"], given):
         finished = _train_with_warnings(recorded(given.words) or compose(*given))

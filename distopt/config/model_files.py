@@ -12,12 +12,12 @@ from typing import Any
 
 from distopt import plugins
 from distopt.errors import ConfigError, listed
+from distopt.schema.request import OWN_MODEL
 from distopt.schema.spelling import spell_remedy, unquoted
 from distopt.system.files.untrusted import BROKEN, reason, regular
 from distopt.system.terminal import say
 
 NAMED = re.compile(r"(?P<path>.+\.py)(:(?P<attribute>[\w.]*))?|[\w.]+:[\w.]+")  # or `module:attribute`
-COMMON = {"precision": "float32", "sharding": "none", "statistics": "recompute"}
 
 
 def names_code(value: Any) -> bool:
@@ -60,7 +60,7 @@ def settings(value: str) -> dict[str, Any]:
     """
     match = NAMED.fullmatch(value)
     if not match or not match["path"]:
-        return {"name": value, **COMMON}
+        return {"name": value, **OWN_MODEL}
     path = Path(os.path.abspath(os.path.expanduser(match["path"])))
     try:
         tree = ast.parse(regular(path).read_bytes(), path.name)
@@ -73,7 +73,7 @@ def settings(value: str) -> dict[str, Any]:
     if not match["attribute"] and len(names) != 1:
         named = spell_remedy("model", f"{match['path']}:NAME")
         raise ConfigError(f"model={value}: it defines {listed(names) or 'nothing'}; write {named}")
-    return {"name": f"{path}:{match['attribute'] or names[0]}", **COMMON}
+    return {"name": f"{path}:{match['attribute'] or names[0]}", **OWN_MODEL}
 
 
 def select_inherited(name: str, settings: Mapping[str, Any]) -> dict[str, Any]:
@@ -86,7 +86,7 @@ def select_inherited(name: str, settings: Mapping[str, Any]) -> dict[str, Any]:
 
     inherited = {}
     for key, value in settings.items():
-        for_distopt = key in COMMON or (key == "loss" and names_code(value))
+        for_distopt = key in OWN_MODEL or (key == "loss" and names_code(value))
         if for_distopt or accepts_setting(find_factory(name), key, value):
             inherited[key] = value
         else:

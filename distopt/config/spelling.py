@@ -16,11 +16,12 @@ from distopt.config.validation import resolve_context
 from distopt.runs import environment
 from distopt.schema import GROUPS, SETTINGS
 from distopt.schema.choices import descriptions, read_default_choices, read_defaults, read_presets
+from distopt.schema.request import OWN_MODEL, REQUEST
 from distopt.schema.simulated import is_simulated
 from distopt.schema.spelling import spell_override
 from distopt.settings import changed, flat
 
-UNREPEATED = {*PLACE, environment.KEY, "release"}  # they describe one run and its folder
+UNREPEATED = {*PLACE, environment.KEY, REQUEST, "release"}  # they describe one run and its folder
 
 
 def spell_configuration(config: Mapping[str, Any], searched: Collection[str] = ()) -> list[str]:
@@ -77,7 +78,7 @@ def _compose_defaults(config: Mapping[str, Any], choices: Mapping[str, str]) -> 
     defaults: Any = OmegaConf.to_container(base(_spell_packaged(choices))[1])
     for key, name in choices.items():
         if not _is_packaged(key, name):
-            common = model_files.COMMON if key == "model" else {}
+            common = OWN_MODEL if key == "model" else {}
             defaults = changed(defaults, {_locate_choice(key): {"name": name, **common}})
     derived = {key: value for key, value in flat(defaults).items() if "${" in str(value)}
     resolver = OmegaConf.create(changed(config, derived))

@@ -59,6 +59,7 @@ INFO: Rules = {
 PEERING: Rules = {"meetings": FLAG, "lag": _COUNT, "whole": or_null(whole(1, 2**53))}
 CONFIG: Rules = {
     "seed": _COUNT,
+    "request": list_of(WORD, "a list of keys"),
     "workers": whole(1, 2**53)._replace(words="a whole number from 1"),
     "optimizer": Check(
         "settings with a name", lambda value: NAMED.accepts(value) and isinstance(value.get("name"), str)

@@ -66,7 +66,7 @@ def test_a_speedup_is_over_a_plain_run_of_one_tuned_worker(advised, tmp_path):
     commands = re.search(r"Best setting\n  distopt run (.*)\nBest distributed setting\n  distopt run (.*)", answer)
     for command, setting in zip(commands.groups(), (alone["setting"], row["setting"]), strict=True):
         config = compose(command)
-        assert compose(f"{command} {setting}") == config
+        assert {**compose(f"{command} {setting}"), "request": []} == {**config, "request": []}
 
 
 @pytest.mark.slow

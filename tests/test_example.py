@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from scripts.tools.processes import LIMIT_S
+
 pytestmark = pytest.mark.slow
 
 EXAMPLES = Path(__file__).parent.parent / "docs" / "examples"
@@ -26,7 +28,9 @@ class Installed:
         path = os.pathsep.join([str(self.folder / "site"), *sys.path])
         environment = os.environ | {"PYTHONPATH": path, "PIP_NO_INDEX": "1", "PIP_DISABLE_PIP_VERSION_CHECK": "1"}
         command = [sys.executable, *arguments]
-        ended = subprocess.run(command, cwd=self.folder, env=environment, capture_output=True, text=True, timeout=300)
+        ended = subprocess.run(
+            command, cwd=self.folder, env=environment, capture_output=True, text=True, timeout=LIMIT_S
+        )
         assert ended.returncode == 0, ended.stdout + ended.stderr
         return ended.stdout
 

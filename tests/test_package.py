@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from scripts.tools.processes import LIMIT_S
+
 ROOT = Path(__file__).parent.parent
 SOURCES = ("pyproject.toml", "README.md", "LICENSE", "distopt", "conf")
 
@@ -17,7 +19,7 @@ SOURCES = ("pyproject.toml", "README.md", "LICENSE", "distopt", "conf")
 def python(*arguments: str, cwd: Path, path: str = "") -> str:
     environment = os.environ | {"PYTHONPATH": path, "PIP_DISABLE_PIP_VERSION_CHECK": "1", "PIP_NO_INDEX": "1"}
     command = [sys.executable, *arguments]
-    ended = subprocess.run(command, cwd=cwd, env=environment, capture_output=True, text=True, timeout=120)
+    ended = subprocess.run(command, cwd=cwd, env=environment, capture_output=True, text=True, timeout=LIMIT_S)
     assert ended.returncode == 0, ended.stdout + ended.stderr
     return ended.stdout
 

@@ -6,6 +6,7 @@ import os
 import shlex
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from omegaconf import DictConfig, OmegaConf
@@ -202,8 +203,9 @@ def _is_basic(hydra: DictConfig, plugin: str) -> bool:
 
 def _named(runs: list[Combination]) -> list[Combination]:
     """Return runs; raise ConfigError if several have one name."""
-    names = Counter((run.config.output, run.config.name) for run in runs if run.config.get("name"))
-    if several := [own for (_, own), count in names.items() if count > 1]:
+    read = partial(OmegaConf.select, throw_on_resolution_failure=False)  # `validate` refuses what has no value
+    names = Counter((read(run.config, "output"), read(run.config, "name")) for run in runs)
+    if several := [own for (_, own), count in names.items() if own and count > 1]:
         raise ConfigError(f"name={several[0]}: several runs cannot have one name; leave it out, or set output instead")
     return runs
 

@@ -8,8 +8,10 @@ from typing import Any
 
 from playwright.sync_api import Browser, ConsoleMessage, Page, Request, expect, sync_playwright
 
+from scripts.tools.processes import LIMIT_S
+
 NAMES = ("chromium", "chromium-browser", "google-chrome")
-TIMEOUT_MS = 600_000  # against a hang alone: on a busy machine a page takes longer than Playwright's 30 seconds
+TIMEOUT_MS = 1000 * LIMIT_S  # on a busy machine a page takes longer than Playwright's 30 seconds
 
 
 def executable() -> str | None:

@@ -17,7 +17,7 @@ from typing import Any
 import psutil
 
 EXECUTABLE = str(Path(sys.executable).with_name("distopt"))
-LIMIT_S = 480  # so that no command of a test hangs
+LIMIT_S = 900  # of every wait in a test: it ends a hang, and no busy machine reaches it
 SCAN_S = 0.5  # between two searches for a command's descendants, each of which reads all processes of the machine
 ALL_INTERFACES = "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"  # 0: nodes and drivers use loopback alone, also on Linux
 #: of the clusters that this process starts
@@ -136,9 +136,8 @@ class Launched:
         os.killpg(self.process.pid, signal.SIGINT)
 
     def left_over(self) -> list[str]:
-        """Return the descendants that still run ten seconds after the end."""
-        _, alive = psutil.wait_procs(self._seen.values(), timeout=10)
-        return [f"{process.pid} {_title(process)}" for process in alive if process.is_running()]
+        """Return the descendants that do not end after the command."""
+        return [f"{process.pid} {_title(process)}" for process in wait_for_end(self._seen.values())]
 
 
 class Cluster:
@@ -175,6 +174,23 @@ class Cluster:
         self._process.wait(LIMIT_S)
         kill(psutil.wait_procs(below, timeout=10)[1])
         shutil.rmtree(self._temporary, ignore_errors=True)
+
+
+def wait_for_end(processes: Iterable[psutil.Process]) -> list[psutil.Process]:
+    """Wait until processes have ended; return those that hang."""
+    end = time.monotonic() + LIMIT_S
+    running = list(filter(_is_running, processes))
+    while running and time.monotonic() < end:
+        time.sleep(0.1)
+        running = list(filter(_is_running, running))
+    return running
+
+
+def _is_running(process: psutil.Process) -> bool:
+    try:
+        return process.is_running() and process.status() != psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return False
 
 
 def kill(processes: Iterable[psutil.Process]) -> None:

@@ -19,6 +19,7 @@ from distopt.datasets.mapped import Lazy, Mapped, extent, moments
 from distopt.datasets.tabular import conversion, frames
 from distopt.errors import DataError
 from distopt.system.files import memory
+from scripts.tools.processes import LIMIT_S
 from tests.datasets.tables import load
 from tests.limits import limit_files
 
@@ -128,7 +129,7 @@ def test_it_is_converted_once_and_anew_when_something_changes(
 def test_several_processes_may_convert_it_at_once(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file, write = save(table(), tmp_path / "t.csv"), conversion._write
     monkeypatch.setattr(conversion, "SHARE", 0)
-    both = Barrier(2, timeout=60)
+    both = Barrier(2, timeout=LIMIT_S)
 
     def together(*arguments: Any) -> None:
         both.wait()

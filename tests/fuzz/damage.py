@@ -6,9 +6,10 @@ from typing import TypeVar
 
 from hypothesis import strategies as st
 
-from distopt.errors import DistoptError
+from distopt.errors import ConfigError, DistoptError
 
 Result = TypeVar("Result")
+QUOTATIONS = 2  # of a user's text in a refusal: in the cause and in the remedy
 
 
 @st.composite
@@ -30,14 +31,20 @@ def damaged(draw: st.DrawFn, good: bytes) -> bytes:
     return bytes(content)
 
 
-def read_or_refuse(read: Callable[[], Result]) -> Result | None:
-    """Return what `read` returns, or None if it refuses in a way that a user can use."""
+def read_or_refuse(read: Callable[[], Result], given: str = "") -> Result | None:
+    """Return what `read` returns, or None if it refuses in a way that a user can use.
+
+    A refusal may quote the text that the user has `given`, whose own line breaks do not count.
+    """
     try:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")  # of libraries, about what they are about to refuse or to repair
             return read()
     except DistoptError as error:
-        told = str(error)
-    assert told.strip()
-    assert len(told.splitlines()) <= 3, told
+        problems = error.problems if isinstance(error, ConfigError) else [str(error)]
+    assert problems
+    given_breaks = len(f"{given}.".splitlines()) - 1
+    for problem in problems:
+        assert problem.strip()
+        assert len(problem.splitlines()) <= 3 + QUOTATIONS * given_breaks, problem
     return None

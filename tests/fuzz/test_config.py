@@ -32,10 +32,22 @@ WORDS = st.text(alphabet="abwk=.,[]{}()'\"\\$:@~+/|é\n 01-", max_size=20)
 FILE = yaml.safe_dump({"name": "agn", "window": 5, "more": [1, {"a": None}]}).encode()
 
 
+def join_texts(value: Any) -> str:
+    """Return all keys and texts of a drawn value."""
+    if isinstance(value, dict):
+        return join_texts([*value.keys(), *value.values()])
+    if isinstance(value, list):
+        return "".join(map(join_texts, value))
+    return str(value)
+
+
 @example(key="fragments", value={"": None})
 @example(key="quorum", value={"sise": 2})
 @example(key="diagnostics", value=[[]])
 @example(key="adapter", value={"": None, "0": None, "\r": None})
+@example(key="batch_size", value="a\nb\rc\x85d")
+@example(key="cluster", value={"a\nb\nc\nd": None})
+@example(key="cluster", value={"a": {"a": 1, "b": 1}, "b": {"a": 1, "b": 1}})
 @given(key=st.sampled_from(KEYS), value=VALUES)
 def test_any_value_of_any_key(key: str, value: Any) -> None:
     config = OmegaConf.create(PLAIN)
@@ -43,14 +55,16 @@ def test_any_value_of_any_key(key: str, value: Any) -> None:
         OmegaConf.update(config, key, value)
     except Exception:  # not ours: OmegaConf refuses to hold it
         return
-    valid = read_or_refuse(lambda: validate(config))
+    valid = read_or_refuse(lambda: validate(config), given=join_texts(value))
     if valid is not None:
         assert fingerprint(valid) == fingerprint(yaml.safe_load(yaml.safe_dump(valid)))  # stored, with sorted keys
 
 
+@example(word="a\nb\nw\nk=1")
+@example(word="name=${a}")
 @given(word=st.builds("{}={}".format, st.sampled_from(KEYS), WORDS) | WORDS)
 def test_any_word_on_the_command_line(word: str) -> None:
-    runs = read_or_refuse(lambda: combine([word]))
+    runs = read_or_refuse(lambda: combine([word]), given=word)
     assert runs is None or len(runs) >= 1
 
 

@@ -16,6 +16,7 @@ from distopt.training.building import build
 from distopt.training.checks import capacity
 from distopt.training.worker import devices
 from distopt.training.worker.worker_programs import Replica
+from scripts.tools.processes import LIMIT_S
 from tests.launchers.four_devices import four_devices
 from tests.launchers.shard_shapes import watch_shards
 from tests.stand_in_gpus import StandIns
@@ -104,7 +105,7 @@ def test_a_worker_that_compiles_for_longer_than_the_timeout_is_waited_for(tmp_pa
     compile_it, wait, outlasted = getattr(Replica, stage), StartupWaiter.resolve, threading.Event()
 
     def compile_slowly(*arguments, **options):
-        assert outlasted.wait(100), "the driver has not pinged three times"
+        assert outlasted.wait(LIMIT_S), "the driver has not pinged three times"
         compile_it(*arguments, **options)
 
     class Pinged:
@@ -112,7 +113,7 @@ def test_a_worker_that_compiles_for_longer_than_the_timeout_is_waited_for(tmp_pa
             self.ping, self._actor, self._pings = self, actor, 0
 
         def submit(self):
-            (answer := self._actor.ping.submit()).get(100)
+            (answer := self._actor.ping.submit()).get(LIMIT_S)
             self._pings += 1
             if self._pings == 3:
                 outlasted.set()

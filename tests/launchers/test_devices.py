@@ -106,7 +106,7 @@ def command(*arguments: str, folder: Path) -> subprocess.CompletedProcess[str]:
         capture_output=True,
         text=True,
         check=False,
-        timeout=2 * LIMIT_S,
+        timeout=LIMIT_S,
     )
 
 

@@ -19,6 +19,7 @@ from distopt.config.python import command
 from distopt.errors import ConfigError
 from distopt.optimizers.parts import MEAN_DELTA, additive
 from distopt.rules import DistributedOptimizer
+from scripts.tools.processes import LIMIT_S
 from tests.own.sources import BOOTH, MINE, SGD, center
 
 ENVIRONMENT = {"PYTHONPATH": str(Path(distopt.__file__).parents[1])}
@@ -172,7 +173,7 @@ def cell(project, tmp_path):
 
     def execute(source):
         messages = []
-        reply = client.execute_interactive(source, output_hook=messages.append, timeout=600)["content"]
+        reply = client.execute_interactive(source, output_hook=messages.append, timeout=LIMIT_S)["content"]
         assert reply["status"] == "ok", "\n".join(reply["traceback"])
         assert not any("\x1b[" in each["content"].get("text", "") for each in messages)
         return next((each["content"]["data"] for each in messages if each["msg_type"] == "execute_result"), None)

@@ -9,6 +9,7 @@ import pytest
 import torch
 
 from distopt.adapters.pytorch import progress
+from scripts.tools.processes import LIMIT_S
 from tests.pytorch.conversions import convert
 
 pytestmark = pytest.mark.slow
@@ -27,7 +28,7 @@ def test_a_stage_is_printed_again_and_again_although_the_exporter_is_silenced(mo
     class Slow(torch.nn.Linear):
         def forward(self, x):
             while torch.compiler.is_exporting() and terminal.getvalue().count(("eval", "train")[self.training]) < 2:
-                assert terminal.lines.acquire(timeout=60)
+                assert terminal.lines.acquire(timeout=LIMIT_S)
             return super().forward(x)
 
     monkeypatch.setattr(sys, "stderr", terminal := Terminal())

@@ -7,6 +7,7 @@ from unittest import mock
 
 from distopt.launchers.ray.transport import sockets
 from distopt.launchers.ray.transport.link import Link
+from scripts.tools.processes import LIMIT_S
 
 
 class LoopLink(Link):
@@ -21,7 +22,7 @@ class LoopLink(Link):
         return asyncio.run_coroutine_threadsafe(self.service.dispatch(request.name, *request.arguments), self.loop)
 
     def _wait_for_ray(self, request, reference):
-        return reference.result(60)
+        return reference.result(LIMIT_S)
 
 
 @contextmanager

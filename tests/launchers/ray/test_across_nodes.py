@@ -15,6 +15,7 @@ from distopt.records import WIDE as WIDE_AREA
 from distopt.runs import checkpoints
 from distopt.runs.stops import SIGNALLED
 from distopt.system.files import scratch
+from scripts.tools.processes import LIMIT_S
 from tests.launchers.ray.recovery import hold_back
 from tests.launchers.ray.thread_nodes import NODES, spread_actors
 from tests.launchers.ray.threads import command
@@ -179,7 +180,7 @@ def test_behind_a_barrier_no_follower_waits_for_the_leader(tmp_path, monkeypatch
         versions[follower.setup.rank] = applied.version
 
     async def exchange_after_followers(leader, commit, *arguments):
-        async with asyncio.timeout(60):
+        async with asyncio.timeout(LIMIT_S):
             while commit.sequence > 1 and min(versions.values()) < commit.sequence:
                 await asyncio.sleep(0.001)
         return await exchange(leader, commit, *arguments)

@@ -15,6 +15,7 @@ from distopt.rules import Evaluated
 from distopt.runs.stops import DONE, Cause, Stop
 from distopt.training.schedule.progress import Progress
 from distopt.training.server.messages import Delivery
+from scripts.tools.processes import LIMIT_S
 from tests.launchers.ray.local import read_report, start_controller
 
 TASK = ("launcher=ray", "launcher.exchange=allreduce", "model=booth", "dataset=none", "workers=3", "steps=40")
@@ -132,7 +133,7 @@ def test_others_send_the_last_center_only_in_place_of_a_lost_uploader(is_lost):
         else:
             run.backend.store_snapshot(1, {"x": np.ones(2)})
             assert not await run.backend.needs_last_snapshot(2, 1)
-        assert await asyncio.wait_for(other, 60) == is_lost
+        assert await asyncio.wait_for(other, LIMIT_S) == is_lost
 
     asyncio.run(scene())
 

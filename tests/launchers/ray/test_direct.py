@@ -11,6 +11,7 @@ import numpy as np
 import pytest
 
 from distopt.launchers.ray.transport.direct import Address, Broken, Caller, Entrance
+from scripts.tools.processes import LIMIT_S
 from tests.marks import needs_linux
 
 pytestmark = needs_linux("abstract sockets")
@@ -105,7 +106,7 @@ def test_who_does_not_wait_for_an_answer_disturbs_nobody(actor: Actor) -> None:
     for i in range(20):
         caller.send("tell", i)
     assert ask(caller, "tell", 20) == (20,)
-    until = time.monotonic() + 20
+    until = time.monotonic() + LIMIT_S
     while len(actor.heard) < 21 and time.monotonic() < until:
         time.sleep(0.01)
     assert sorted(actor.heard) == [(i,) for i in range(21)]

@@ -28,7 +28,7 @@ def note(event, arguments):
         with open(os.path.join(os.path.dirname(__file__), "order"), "a") as file:
             print(name, file=file)
     if name == "jax" and os.environ.get("HOLD"):
-        time.sleep(600)
+        time.sleep(86400)
 
 if sys.orig_argv[1].endswith("distopt"):
     sys.addaudithook(note)

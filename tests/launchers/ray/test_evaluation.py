@@ -11,6 +11,7 @@ from distopt.launchers.ray import evaluators, worker_actor
 from distopt.launchers.ray.control.snapshots import Snapshots
 from distopt.launchers.ray.transport.probe import estimate_transfer_s
 from distopt.launchers.ray.worker_actor import EvaluatorService
+from scripts.tools.processes import LIMIT_S
 from tests.launchers.ray.thread_nodes import spread_actors
 
 pytestmark = pytest.mark.threads
@@ -42,7 +43,7 @@ def test_actors_evaluate_side_by_side(monkeypatch, tmp_path, overrides):
 
     def meet(workers, update):
         counts[workers] += 1
-        both.wait(60)
+        both.wait(LIMIT_S)
 
     assert_evaluated_as_in_simulation(run_watched(monkeypatch, tmp_path, meet, overrides), tmp_path)
     assert counts == {(0,): 3, (1,): 3}

@@ -13,6 +13,7 @@ from distopt.launchers.ray.protocol import SenderId
 from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.training.plan.shapes import shapes
 from distopt.training.server.messages import Delivery
+from scripts.tools.processes import LIMIT_S
 from tests.launchers.ray.local import read_report, start_controller
 
 TASK = ("launcher=ray", "model=logistic", "workers=4", "epochs=4", "optimizer.window=1", "batch_size=32")
@@ -104,7 +105,7 @@ def test_nobody_waits_for_workers_that_were_done_and_are_gone() -> None:
         served = await whose_first_worker_is_done()
         await served.commit(3, 1)
         served.server.lose_workers([0, 1], 0, "they were on one machine")
-        await asyncio.wait_for(asyncio.gather(served.commit(2, 2), served.commit(3, 2)), timeout=60)
+        await asyncio.wait_for(asyncio.gather(served.commit(2, 2), served.commit(3, 2)), timeout=LIMIT_S)
         assert served.ended is None
 
     asyncio.run(scene())

@@ -22,6 +22,7 @@ from distopt.launchers.ray.transport import sockets
 from distopt.launchers.ray.transport.link import Link
 from distopt.launchers.ray.transport.shared_memory import Wire
 from distopt.training.worker.state import WorkerState
+from scripts.tools.processes import LIMIT_S
 from tests.launchers.ray.gossip import evaluated, replayed, same_center
 from tests.launchers.ray.interrupts import interrupt_at
 from tests.launchers.ray.thread_nodes import spread_actors
@@ -36,7 +37,6 @@ PAIRS = "launcher=ray launcher.workers_per_actor=2"
 UNEQUAL = "steps=null epochs=2 dataset.partition=dirichlet"
 UNEQUAL += " budget=per_worker"  # so that workers end in different rounds
 CHAOS = "launcher.chaos={seed:1,request:0.05,reply:0.05,late:0.05,twice:0.05}"
-PATIENCE_S = 60
 
 
 def spread_workers(patch):
@@ -67,7 +67,7 @@ def traffic(monkeypatch):
 
 
 def wait_until(condition):
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + LIMIT_S
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.01)
@@ -108,11 +108,11 @@ def test_rounds_wait_for_no_registry_and_overlap_for_no_transfer(tmp_path, traff
     write = Sender._write_message
 
     def report_late(client, commit):
-        waits.append(begun[commit.worker, 6].wait(PATIENCE_S))
+        waits.append(begun[commit.worker, 6].wait(LIMIT_S))
         report(client, commit)
 
     def write_late(sender, connection, message):
-        waits.append(begun[message.sender, message.round_number + 1].wait(PATIENCE_S))
+        waits.append(begun[message.sender, message.round_number + 1].wait(LIMIT_S))
         write(sender, connection, message)
 
     monkeypatch.setattr(PushClient, "begin_window", lambda _, worker, number, state: begun[worker, number].set())
@@ -283,15 +283,15 @@ def test_an_inbox_takes_whole_messages_from_those_with_its_token():
     address = InboxAddress([0], inbox.token, inbox.listen("127.0.0.1"))
     over_ray = queue.SimpleQueue()
     message = PushedMessage(1, 1, np.arange(64, dtype=np.uint8))
-    stranger = Sender(address._replace(socket=address.socket._replace(token=bytes(32))), over_ray.put, PATIENCE_S)
+    stranger = Sender(address._replace(socket=address.socket._replace(token=bytes(32))), over_ray.put, LIMIT_S)
     stranger.push(message)
-    assert over_ray.get(timeout=PATIENCE_S) is message
-    with sockets.connect(address.socket, PATIENCE_S) as cut_short:
+    assert over_ray.get(timeout=LIMIT_S) is message
+    with sockets.connect(address.socket, LIMIT_S) as cut_short:
         cut_short.sendall(bytes(40))
         cut_short.shutdown(socket.SHUT_WR)
         assert cut_short.recv(1) == b""
     assert not inbox._payloads
-    neighbour = Sender(address, over_ray.put, PATIENCE_S)
+    neighbour = Sender(address, over_ray.put, LIMIT_S)
     neighbour.push(message)
     assert inbox.wait_for(1, 1).tolist() == list(range(64))
     wait_until(lambda: not neighbour._unconfirmed)
@@ -309,5 +309,5 @@ def test_ray_carries_a_message_that_gets_no_receipt():
     ) as silent:
         sender = Sender(InboxAddress([0], bytes(32), silent.address), over_ray.put, timeout_s=0.1)
         sender.push(message)
-        assert over_ray.get(timeout=PATIENCE_S) is message
+        assert over_ray.get(timeout=LIMIT_S) is message
         sender.close()

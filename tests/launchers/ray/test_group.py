@@ -8,6 +8,7 @@ import sys
 import pytest
 
 from distopt.launchers.ray.transport.collective import place
+from scripts.tools.processes import LIMIT_S
 
 pytestmark = pytest.mark.slow
 
@@ -33,7 +34,7 @@ def test_gloo_connects_before_the_first_program_which_may_compile_for_longer_tha
     commands = [[sys.executable, "-c", MEMBER, address, str(rank)] for rank in range(2)]
     members = [subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=variables) for command in commands]
     try:
-        first, second = (json.loads(member.communicate(timeout=120)[0].splitlines()[-1]) for member in members)
+        first, second = (json.loads(member.communicate(timeout=LIMIT_S)[0].splitlines()[-1]) for member in members)
     finally:
         for member in members:
             member.kill()

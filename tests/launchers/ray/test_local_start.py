@@ -10,7 +10,7 @@ import pytest
 
 from distopt.errors import DistoptError
 from distopt.launchers.ray.hosts import local_cluster, session
-from scripts.tools.processes import LIMIT_S
+from scripts.tools.processes import LIMIT_S, wait_for_end
 
 pytestmark = pytest.mark.slow
 
@@ -38,13 +38,13 @@ def test_only_a_start_that_times_out_is_tried_again(monkeypatch, capsys, errors,
 
 
 WITHOUT_PRCTL = """
-import os, time, ray
+import os, signal, ray
 from distopt.launchers.ray.hosts import local_cluster
 
 ray._private.utils.detect_fate_sharing_support = lambda: False
 with local_cluster.started(1, 100 * 2**20):
     print(os.getpid(), flush=True)
-    time.sleep(600)
+    signal.pause()
 """
 
 
@@ -58,5 +58,4 @@ def test_without_prctl_the_driver_stays_in_its_group_and_its_daemons_die_with_it
         assert group == shell.pid
         assert shell.communicate(timeout=LIMIT_S)[0] == "survived\n"
     assert len(daemons) >= 3
-    _, alive = psutil.wait_procs(daemons, timeout=30)
-    assert [process for process in alive if process.status() != psutil.STATUS_ZOMBIE] == []
+    assert wait_for_end(daemons) == []

@@ -18,6 +18,7 @@ from distopt.launchers.ray.modes.regions import Regional
 from distopt.launchers.ray.modes.regions.region_server import RegionServer
 from distopt.launchers.ray.startup import make_server_setup
 from distopt.training.building import build
+from scripts.tools.processes import LIMIT_S
 from tests.launchers.ray import threads
 from tests.launchers.ray.gossip import same_center
 from tests.launchers.ray.thread_group import replace_group
@@ -114,7 +115,7 @@ def test_a_worker_that_is_stuck_in_a_collective_gives_up_its_center(tmp_path, mo
     def hang_in_round_6(rule, message, number, counts):
         if number < 6:
             return combine(rule, message, number, counts=counts)
-        is_planned.wait(60)
+        is_planned.wait(LIMIT_S)
         if rule._group.rank == lost:
             kill_own_host(monkeypatch, absent_for=1000)
         is_over.wait()

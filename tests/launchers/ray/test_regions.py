@@ -26,7 +26,7 @@ from distopt.training.server.regions import Regions
 from distopt.training.server.trips import Trip
 from distopt.training.server.update import compile_fold
 from scripts.chaos.node import Node
-from scripts.tools.processes import ACCESS, Cluster, Launched
+from scripts.tools.processes import ACCESS, LIMIT_S, Cluster, Launched
 from tests.launchers.ray.local import link_without_streams, make_controllers, read_report
 from tests.launchers.ray.threads import command
 from tests.launchers.records import assert_complete
@@ -96,7 +96,7 @@ async def trained(experiment: Experiment) -> tuple[list[Row], list[Row], Any]:
 def train_locally(experiment):
     with pytest.MonkeyPatch.context() as patch:
         link_without_streams(patch)
-        return asyncio.run(asyncio.wait_for(trained(experiment), 120))
+        return asyncio.run(asyncio.wait_for(trained(experiment), LIMIT_S))
 
 
 def repeated(experiment: Experiment, rows: list[Row], events: list[Row]) -> Any:

@@ -14,6 +14,7 @@ from distopt.launchers.ray.protocol import SenderId
 from distopt.rules.peering import Peering
 from distopt.runs.stops import Cause, Stop
 from distopt.training.server.messages import Delivery
+from scripts.tools.processes import LIMIT_S
 from tests.launchers.ray.local import read_report, start_controller
 
 TASK = ("launcher=ray", "model=booth", "dataset=none", "local=sgd", "workers=4", "steps=40", "optimizer.window=1")
@@ -35,7 +36,7 @@ class Registered:
 
     async def round(self, number: int, workers: tuple[int, ...] = (0, 1, 2, 3)) -> list[Permit]:
         """Let workers exchange, and hand in what they have if that is wanted or they stop."""
-        acks = await asyncio.wait_for(asyncio.gather(*[self.commit(worker, number) for worker in workers]), 60)
+        acks = await asyncio.wait_for(asyncio.gather(*[self.commit(worker, number) for worker in workers]), LIMIT_S)
         for worker, ack in zip(workers, acks, strict=True):
             if number % 5 == 0 or ack.must_stop:
                 self.hand_in(worker, number)
@@ -75,7 +76,7 @@ def test_those_who_no_longer_reach_each_other_end_the_run(topology: str, lost: l
         waiting = asyncio.gather(*[run.commit(worker, 2) for worker in left])
         await asyncio.sleep(0)
         assert run.control.lose_workers(lost, 0, "gone")
-        await asyncio.wait_for(waiting, 60)
+        await asyncio.wait_for(waiting, LIMIT_S)
         assert all([(await run.commit(worker, 3)).must_stop for worker in left])
         told = f"worker {lost[0]} left: without it topology={topology} is disconnected"
         assert run.ended == Stop(Cause.FAILURE, f"{told}; launcher.on_worker_loss=replace keeps it connected")

@@ -16,6 +16,7 @@ import pytest
 
 from distopt.launchers.ray.transport import shared_memory
 from distopt.launchers.ray.transport.shared_memory import ALIGN, CENTER, DOWN, KEPT, PINNED, UP, Slots, Wire, nearby
+from scripts.tools.processes import LIMIT_S
 from tests.marks import needs_linux
 
 TREES: dict[str, Any] = {
@@ -127,17 +128,17 @@ def test_two_processes_share_the_slots_also_after_the_file_is_gone(path: str) ->
     other.start()
     try:
         slots = Slots(path, 3, 2 * ALIGN, ALIGN)
-        assert ours.poll(60)
+        assert ours.poll(LIMIT_S)
         assert ours.recv() == "opened"
         Slots.forget(path)
         assert not any(map(os.path.exists, path))
         slots.get(UP, 2, 1)[:] = 42
         ours.send("written")
-        assert ours.poll(60)
+        assert ours.poll(LIMIT_S)
         assert ours.recv() == [42] * 2 * ALIGN
         assert set(slots.get(DOWN, 0, 1).tolist()) == {7}
     finally:
-        other.join(60)
+        other.join(LIMIT_S)
     assert other.exitcode == 0
 
 
@@ -195,7 +196,9 @@ os.kill(os.getpid(), 9)
 @needs_linux("/proc")
 def test_nothing_is_left_of_slots_that_are_abandoned() -> None:
     """As by a process that is killed before the others have opened them."""
-    ended = subprocess.run([sys.executable, "-c", ABANDONED], capture_output=True, text=True, check=False, timeout=60)
+    ended = subprocess.run(
+        [sys.executable, "-c", ABANDONED], capture_output=True, text=True, check=False, timeout=LIMIT_S
+    )
     assert ended.returncode == -signal.SIGKILL
     path = Path(ended.stdout.split()[0])
     assert path.name.startswith("distopt-")

@@ -60,7 +60,7 @@ def test_the_batch_script_makes_a_run_on_all_nodes(tmp_path: Path) -> None:
             env=environment,
             capture_output=True,
             text=True,
-            timeout=2 * LIMIT_S,
+            timeout=LIMIT_S,
         )
         assert made.returncode == 0, made.stdout + made.stderr
         assert "results: " in made.stdout, made.stdout + made.stderr  # Ray's command may fail with 0

@@ -26,6 +26,7 @@ from distopt.training.building import build
 from distopt.training.plan.cadence import Cadence
 from distopt.training.plan.shapes import shapes
 from distopt.training.server.messages import Delivery
+from scripts.tools.processes import LIMIT_S
 from tests.launchers.ray.local import make_controllers
 from tests.launchers.ray.streams import serve
 from tests.marks import needs_linux
@@ -48,7 +49,7 @@ class Echo(Service):
 
 @pytest.fixture
 def server():
-    with serve(Echo(timeout_s=20)) as link:
+    with serve(Echo(timeout_s=LIMIT_S)) as link:
         yield EchoApi(link)
 
 

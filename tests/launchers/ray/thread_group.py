@@ -8,13 +8,14 @@ import numpy as np
 
 from distopt.launchers.ray.modes.allreduce import client
 from distopt.launchers.ray.transport.collective import AXIS
-
-LIMIT_S = 120  # after which a collective that somebody does not enter fails
+from scripts.tools.processes import LIMIT_S
+from tests.launchers.ray import threads
 
 
 def replace_group(monkeypatch, workers):
     """Let all-reduce run in threads; return the number of collectives that each worker has entered."""
     barrier = threading.Barrier(workers, timeout=LIMIT_S)
+    threads.at_end.callback(barrier.abort)
     contributions = [None] * workers
     entered = Counter()
 

@@ -10,7 +10,7 @@ import itertools
 import threading
 import traceback
 from concurrent import futures
-from contextlib import contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager, nullcontext
 from types import SimpleNamespace
 from unittest import mock
 
@@ -21,6 +21,7 @@ from scripts.tools import processes
 from tests.launchers.ray import replays
 
 NODE, RESOURCES = "ab" * 28, {"CPU": 2}
+at_end = ExitStack()  # releases the threads that still wait for a killed actor
 _known, _numbers = {}, itertools.count()
 
 
@@ -170,6 +171,7 @@ def in_place_of_ray():
                 actor.kill()
                 actor.thread.join(10)
             _known.clear()
+            at_end.close()
 
 
 def command(*arguments, cwd):

@@ -12,8 +12,7 @@ from distopt.errors import DistoptError
 from distopt.runner.attempts import Made
 from distopt.runner.executor.scheduler import KILLED, PROGRAMS, Lost, Scheduler
 from distopt.runs.stops import Cause, Stop
-
-LIMIT_S = 60
+from scripts.tools.processes import LIMIT_S
 
 
 class Noting:

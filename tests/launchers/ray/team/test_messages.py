@@ -14,6 +14,7 @@ from distopt.launchers.ray.remote import Location
 from distopt.launchers.ray.team.mailbox import Mailbox, RemoteMailbox
 from distopt.launchers.ray.team.members import DECISIONS, REPLIES, TURNS, Follower, Leader, Membership
 from distopt.launchers.ray.team.turns import FollowingTurns
+from scripts.tools.processes import LIMIT_S
 from tests.launchers.ray.fake_actors import FakeActor, replace_ray, watch_teams
 
 RAISED = RayTaskError("train", "ValueError: gloo", ValueError("gloo"))
@@ -39,7 +40,7 @@ def test_the_end_of_training_reaches_a_follower_after_what_was_sent_before(topic
     leader.end(Ended())
 
     def fetch(*arguments):
-        return asyncio.run(asyncio.wait_for(leader.mailbox.fetch(*arguments), 5))
+        return asyncio.run(asyncio.wait_for(leader.mailbox.fetch(*arguments), LIMIT_S))
 
     follower._mailbox = RemoteMailbox(SimpleNamespace(fetch=fetch), 1)
     assert follower.broadcast(topic, None) == "decision"
@@ -82,7 +83,7 @@ def test_a_follower_starts_programs_in_the_leaders_order():
         with turns:
             ended.wait(0.02)
             order.append("window")
-    assert ended.wait(60)
+    assert ended.wait(LIMIT_S)
     assert order == ["first", "window", "second", "window", "last"]
 
 

@@ -46,9 +46,9 @@ def render_best(
     """Return the table with its caption and notes; the caption of a CSV file is printed on stderr."""
     from distopt.analysis.comparison.experiment import describe_group
     from distopt.analysis.comparison.samples import told
-    from distopt.report import latex
     from distopt.report.answer.caption import write_caption
     from distopt.report.answer.caveats import add_voiding_caveats, list_caveats, list_details
+    from distopt.report.answer.printed import render_latex
     from distopt.report.answer.statements import list_statements
     from distopt.report.answer.table import format_ranking, list_headings, list_settings, tabulate_ranking
     from distopt.report.labels import choose_names
@@ -72,9 +72,9 @@ def render_best(
         rows = records(tabulate_ranking(ranking, quantity))
         return json.dumps({"quantity": quantity, "caption": caption, "notes": notes, "rows": rows}, indent=1) + "\n"
 
-    table = format_ranking(ranking, names).render(format, columns(WIDTH))
+    table = format_ranking(ranking, names)
     bullet = "- " if format == "markdown" else ""
     below = "".join(f"{bullet}{remarks(format, [note], WIDTH)}\n" for note in notes)
     if format == "latex":
-        return latex.add_caption(table, add_voiding_caveats(caption, ranking.workloads, names)) + below
-    return f"{remarks(format, [caption], WIDTH)}\n\n{table}\n{below}"
+        return render_latex(table, add_voiding_caveats(caption, ranking.workloads, names)) + below
+    return f"{remarks(format, [caption], WIDTH)}\n\n{table.render(format, columns(WIDTH))}\n{below}"

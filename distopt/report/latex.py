@@ -15,8 +15,18 @@ _ESCAPES |= {sign: f"\\{sign}" for sign in "&%$#_{}"} | {sign: f"${sign}$" for s
 _ESCAPES |= {'"': r"\texttt{\char34}", "`": r"\textasciigrave{}"}  # else they become typographic quotes
 _ESCAPES |= {each[0]: f"$\\{each[1:]}$" for each in f"{_GREEK} {_SYMBOLS}".split()}
 _PLAIN = "ßæÆøØœŒłŁı°µ§£€©®…—‘’“”²³½¼¾¡¿\u00a0"  # which pdflatex knows
-_REMARK_LINE = re.compile(r"(\S.{0,70}(?:,|$)|\S[^,]*,?)(?: |$)")  # which ends between two phrases
 _OGONEK = "\u0328"
+PADDING_PT = 3  # on each side of a column
+_SIGNS_BY_POINTS = {  # of Computer Modern at 8 points, which is wider than Times
+    2.4: ".,:;[]il!'",
+    2.9: " fj-",
+    3.4: "()rstI",
+    4.3: "0123456789aceogz/–",
+    4.8: "bdhknpquvxyJS",
+    6.7: "ABCDEFGHKLNOPQRTUVXYZw±=+<>",
+}
+_POINTS = {sign: points for points, signs in _SIGNS_BY_POINTS.items() for sign in signs}
+_WIDEST_PT, _BOLD_FACTOR = 8.8, 1.16
 _LIGATURE = re.compile(r"(?<=-)(?=-)|(?<=')(?=')|(?<=,)(?=,)")  # between two signs that TeX would set as one
 
 
@@ -25,12 +35,12 @@ def tabular(
     cells: Sequence[Sequence[str]],
     right: Sequence[bool],
     bold: Collection[tuple[int, int]] = (),
-    remarks: Mapping[int, str] = {},
+    remarks: Mapping[int, Sequence[str]] = {},
 ) -> str:
     """Return a `tabular` whose names keep their line breaks.
 
-    `right` says which columns hold numbers, and `bold` has the row and column of some cells. `remarks`
-    stand in small print below their rows.
+    `right` says which columns hold numbers, and `bold` has the row and column of some cells. The lines of `remarks`
+    stand below their rows.
     """
     height = max(name.count("\n") for name in names)
     lines = zip(*([""] * (height - name.count("\n")) + name.split("\n") for name in names), strict=True)
@@ -44,15 +54,24 @@ def tabular(
     body = [rf"\begin{{tabular}}{{{sides}}}", r"\toprule", *map(_row, heads), r"\midrule"]
     for i, line in enumerate(rows):
         body.append(_row(line))
-        for remark in _REMARK_LINE.findall(remarks.get(i, "")):
-            body.append(rf"\multicolumn{{{len(names)}}}{{l}}{{\qquad\footnotesize {_escaped(remark)}}} \\")
+        for remark in remarks.get(i, ()):
+            body.append(rf"\multicolumn{{{len(names)}}}{{l}}{{\qquad\itshape {_escaped(remark)}}} \\")
     return "\n".join([*body, r"\bottomrule", r"\end{tabular}"]) + "\n"
 
 
-def add_caption(table: str, caption: str) -> str:
+def add_caption(table: str, caption: str, *, spans_columns: bool = False) -> str:
     """Return a `tabular` in a floating table, below a caption."""
-    opening = [r"\begin{table}", r"\centering", rf"\caption{{{_escaped(caption)}}}", r"\smallskip\small"]
-    return "\n".join([*opening, table + r"\end{table}"]) + "\n"
+    environment = "table*" if spans_columns else "table"
+    lines = [rf"\begin{{{environment}}}", r"\centering", rf"\caption{{{_escaped(caption)}}}"]
+    lines.append(rf"\smallskip\footnotesize\setlength{{\tabcolsep}}{{{PADDING_PT}pt}}")
+    lines.append(table + rf"\end{{{environment}}}")
+    return "\n".join(lines) + "\n"
+
+
+def estimate_points(text: str, *, is_bold: bool = False) -> float:
+    """Return about the width of a text in a floating table; rather too much than too little."""
+    points = sum(_POINTS.get(sign, _WIDEST_PT) for sign in text)
+    return _BOLD_FACTOR * points if is_bold else points
 
 
 def _signed(number: str) -> str:

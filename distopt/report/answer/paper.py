@@ -2,22 +2,21 @@
 
 from collections.abc import Iterator
 from pathlib import Path
-from textwrap import fill
 
 from distopt.analysis.comparison.compare import Comparison
 from distopt.analysis.standings import Ranking
-from distopt.report import latex, markdown
+from distopt.report import markdown
 from distopt.report.answer.caption import write_caption
 from distopt.report.answer.caveats import add_voiding_caveats
+from distopt.report.answer.printed import render_latex
 from distopt.report.answer.screen import format_answer
 from distopt.report.answer.wording import name_count
 from distopt.report.labels import choose_names
 from distopt.schema.costs import COSTS
 from distopt.system.files.generated import GeneratedFile
 
-HEADING_LETTERS = 16  # of a line, so that four columns fit on a page
 _CAPTION = f"(Final|Simulated seconds|Cost|{'|'.join(kind.title for kind in COSTS.values())}) [^\n]*\n"
-LATEX_TABLE = GeneratedFile("answer.tex", rf"\\begin.table.\n\\centering\n\\caption.{_CAPTION}.*\\end.table.\n\Z")
+LATEX_TABLE = GeneratedFile("answer.tex", rf"\\begin.table\*?.\n\\centering\n\\caption.{_CAPTION}.*\\end.table\*?.\n\Z")
 MARKDOWN_TABLE = GeneratedFile("answer.md", rf"{_CAPTION}\n(\|[^\n]*\n)+\Z")
 
 
@@ -28,13 +27,8 @@ def save_answer(comparison: Comparison, folder: Path) -> None:
     notes = [*table.notes, *_explain_finals(ranking)] if table.settings else table.notes
     caption = " ".join([write_caption(ranking, names), *(f"{note[0].upper()}{note[1:]}." for note in notes)])
     caption = add_voiding_caveats(caption, ranking.workloads, names)
-    narrow = table._replace(headings=[_break_heading(heading) for heading in table.headings])
-    LATEX_TABLE.write(folder, latex.add_caption(narrow.render("latex"), caption).encode())
+    LATEX_TABLE.write(folder, render_latex(table, caption).encode())
     MARKDOWN_TABLE.write(folder, f"{markdown.escaped(caption)}\n\n{table.render('markdown')}".encode())
-
-
-def _break_heading(heading: str) -> str:
-    return "\n".join(fill(line, HEADING_LETTERS, break_long_words=False) for line in heading.splitlines())
 
 
 def _explain_finals(ranking: Ranking) -> Iterator[str]:

@@ -25,7 +25,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--x",
         help="time, updates, samples, tokens, epochs, bytes, or bytes_up for uploads alone; or a setting that varies,"
-        " such as local.learning_rate, for only the figure over it; default: the cost",
+        " such as local.learning_rate, for only the figure over it; default: the cost, or for final values a"
+        " budget in updates",
     )
     parser.add_argument(
         "--metric",
@@ -70,6 +71,7 @@ def main(args: argparse.Namespace) -> int:
     from distopt.report.figures.arguments import checked
     from distopt.report.figures.options import using
     from distopt.report.figures.plots import plan_figures
+    from distopt.report.figures.progress import choose_x
 
     sources = gathered(args, lambda run: (run.commits, run.peering))
     problems = [*sources.problems]
@@ -77,7 +79,7 @@ def main(args: argparse.Namespace) -> int:
         note = partial(say, file=sys.stderr)
         asked = args.x, args.metric, args.reference, args.target, args.split
         found, drawings = plan_figures(sources, *asked, note, args.cost)
-        args.x = args.x or found.axis
+        args.x = args.x or choose_x(found.groups[0])
         layout = {name: getattr(args, name) for name in ("split", "width", "log_error", "ylim", "xscale", "yscale")}
         layout |= {"caption": not args.no_caption, "labels": dict(args.label)}
         options = checked(found.groups, args.x, args.metric, drawings, **layout)
@@ -90,7 +92,7 @@ def _draw(args: argparse.Namespace, sources: "Sources", found: "Comparison", dra
     """Write the figures and say where they are; return the problems."""
     from distopt.report.figures.animation import animate
     from distopt.report.figures.looks import MANY
-    from distopt.report.figures.names import link_by_number, tags
+    from distopt.report.figures.names import tags
     from distopt.report.figures.plots import plot_run, write
     from distopt.schema.costs import AXES
 
@@ -99,7 +101,6 @@ def _draw(args: argparse.Namespace, sources: "Sources", found: "Comparison", dra
     if not written:
         raise ResultsError("these runs have no values to draw; `distopt compare` shows how they ended")
     groups = found.groups if args.x in AXES else []  # a figure over a setting may join several
-    link_by_number(written, groups)
     count = len({path.stem for path in written})
     say(f"{count} figure{'s' * (count > 1)} in {folder}")
     for tag, group in zip(tags(groups), groups, strict=True) if groups[1:] else ():

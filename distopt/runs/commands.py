@@ -42,6 +42,11 @@ class Command(NamedTuple):
         return shlex.join(["distopt", *self.arguments])
 
     @property
+    def is_sweep(self) -> bool:
+        """Whether it is `distopt run -m`."""
+        return "-m" in self.arguments or "--multirun" in self.arguments
+
+    @property
     def config_dir(self) -> str | None:
         """The absolute path of its `--config-dir`."""
         parser = argparse.ArgumentParser(prog="distopt", add_help=False, allow_abbrev=False)

@@ -1,4 +1,4 @@
-"""Figures over runs, as PNG and SVG."""
+"""Figures over runs, as PNG, SVG or PDF."""
 
 import os
 import sys

@@ -6,11 +6,11 @@ from typing import Any
 import numpy as np
 import pandas as pd
 from matplotlib.axes import Axes
-from matplotlib.ticker import NullFormatter
 
 from distopt.report.figures.crossover import looks
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.style import add_caption, wrap
+from distopt.report.figures.ticks import label_logarithmic
 
 WIDTH, HEIGHT = 4.4, 3.0  # of a panel with its labels, in inches
 SPACING = 0.055  # between two labels, as a share of a panel's height
@@ -37,9 +37,8 @@ def draw_speedups(panels: Sequence[tuple[str, pd.DataFrame]], columns: int, capt
         axes.set(xscale="log", yscale="log", ylim=limits)
         axes.set_title(title, loc="left")
         _draw_panel(axes, rows, styles, has_intervals=bool(every["baseline"].all()))
-        for axis, ticks in ((axes.xaxis, rows["ratio"].unique()), (axes.yaxis, _list_ticks(*limits))):
-            axis.set_ticks(ticks, [f"{tick:g}" for tick in ticks])
-            axis.set_minor_formatter(NullFormatter())
+        label_logarithmic(axes.xaxis, sorted(rows["ratio"].unique()))
+        label_logarithmic(axes.yaxis)
     for axes in grid[-1]:
         axes.set_xlabel("exchange time / step time")
     for axes in grid[:, 0]:
@@ -48,11 +47,6 @@ def draw_speedups(panels: Sequence[tuple[str, pd.DataFrame]], columns: int, capt
         is_shaded = any(band.get_paths() for axes in grid.flat for band in axes.collections)
         add_caption(figure, [], f"{caption} · shaded: 95 % interval" if is_shaded else caption)
     return figure
-
-
-def _list_ticks(low: float, high: float) -> list[float]:
-    ticks = (digit * 10.0**power for power in range(-6, 6) for digit in (1, 2, 5))
-    return [tick for tick in ticks if low <= tick <= high]
 
 
 def _draw_panel(axes: Axes, rows: pd.DataFrame, styles: Mapping[str, Any], *, has_intervals: bool) -> None:

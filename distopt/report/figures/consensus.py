@@ -23,6 +23,7 @@ from distopt.report.figures.style import (
     row_of,
     wide,
 )
+from distopt.report.figures.ticks import label_logarithmic
 from distopt.schema.costs import Axis
 
 STEEP = 30  # above this ratio of the largest distance to the 0.1 quantile the axis is logarithmic
@@ -86,6 +87,7 @@ def _scale(axes: Axes, values: convergence.Array) -> None:
     positive = values[np.isfinite(values) & (values > 0)]
     if positive.size and positive.max() > STEEP * np.quantile(positive, 0.1):
         axes.set_yscale("log", nonpositive="mask")  # at first all are at one place
+        label_logarithmic(axes.yaxis)
         axes.set_ylim(positive.min() / 1.2, positive.max() * 1.2)
     else:
         axes.set_ylim(0, 1.05 * positive.max() if positive.size else None)

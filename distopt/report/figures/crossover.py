@@ -5,12 +5,13 @@ from typing import Any
 
 import numpy as np
 from matplotlib.axes import Axes
-from matplotlib.ticker import EngFormatter, LogLocator, NullFormatter
+from matplotlib.ticker import EngFormatter
 
 from distopt.analysis.advice import MEASURED, Advice
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import choose_looks
 from distopt.report.figures.style import add_caption, add_legend, log_values, row_of
+from distopt.report.figures.ticks import label_logarithmic
 
 TIME = "time_to_target_s"
 bits = EngFormatter(unit="bit/s")
@@ -43,8 +44,8 @@ def crossover_figure(advice: Advice, alone_s: float) -> Figure:
     mark = "your cluster" + ", no limit" * bool(np.isinf(own[0]))
     axes.annotate(mark, (here, 1.01), xycoords=axes.get_xaxis_transform(), ha="center", fontsize=7)
     axes.set(xscale="log", xlabel=f"bandwidth of a link, at a latency of {1000 * own[1]:g} ms", ylabel=f"{goal} (s)")
+    label_logarithmic(axes.xaxis)
     axes.xaxis.set_major_formatter(EngFormatter(unit="bit/s"))
-    axes.xaxis.set_minor_formatter(NullFormatter())
     log_values(axes)
     if np.isfinite(alone_s):
         entries.append(axes.axhline(alone_s, color="0.2", linewidth=1.0, linestyle="-.", label="one worker"))
@@ -60,6 +61,4 @@ def _add_speedup_axis(axes: Axes, alone_s: float) -> None:
 
     right = axes.secondary_yaxis("right", functions=(invert, invert))
     right.set_ylabel("speed-up over one worker")
-    right.yaxis.set_major_locator(LogLocator(subs=(1, 2, 5)))
-    right.yaxis.set_major_formatter("{x:g}")
-    right.yaxis.set_minor_formatter(NullFormatter())
+    label_logarithmic(right.yaxis)

@@ -256,7 +256,7 @@ def _fit_range(axes: Axes, values: Array, metric: Metric) -> None:
     if not values.size or values.min() == values.max():
         return
     if _as_error(metric.name) or (metric.better == "lower" and steep(values)):
-        log_values(axes, values.max() / values.min())
+        log_values(axes)
         axes.set_ylim(values.min() / 1.2, values.max() * 1.2)
     else:
         margin = 0.05 * (values.max() - values.min())

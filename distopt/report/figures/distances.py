@@ -7,13 +7,13 @@ from typing import Any
 import numpy as np
 import pandas as pd
 from matplotlib.axes import Axes
-from matplotlib.ticker import NullFormatter
 
 from distopt.analysis.comparison.grouping import Configuration
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import appearance
 from distopt.report.figures.ranges import mark_stable
 from distopt.report.figures.style import COLUMN, add_caption, add_legend, legend_height, list_entries, wide
+from distopt.report.figures.ticks import label_logarithmic
 
 POINTS = 1000  # of a curve, which may be over millions of commits
 
@@ -61,7 +61,7 @@ def _scale(axes: Axes, pooled: Sequence[np.ndarray]) -> None:
     low, high = np.quantile(moved, 0.01), moved.max()
     if high > 30 * low:
         axes.set_xscale("log")
-        axes.xaxis.set_minor_formatter(NullFormatter())
+        label_logarithmic(axes.xaxis)
         axes.set_xlim(low, high * 1.1)
     else:
         axes.set_xlim(0, high * 1.05)

@@ -10,6 +10,7 @@ from distopt.report.figures.literal import Figure
 from distopt.report.figures.looks import appearance
 from distopt.report.figures.options import Color
 from distopt.report.figures.style import COLUMN, add_caption, add_legend, fit_values, list_entries, wide
+from distopt.report.figures.ticks import label_logarithmic
 
 
 def momentum_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
@@ -30,8 +31,7 @@ def momentum_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     expected = 1 - 1 / grid
     axes.plot(grid, expected, ":", color="0.4", linewidth=0.9, label="1 − 1/n: exponential step times, window 1")
     axes.set(xlabel="workers n", ylabel="implicit momentum", xscale="log")
-    axes.set_xticks(sorted(set(counts)), [f"{count}" for count in sorted(set(counts))])
-    axes.minorticks_off()
+    label_logarithmic(axes.xaxis, sorted({1, *counts}))
     fit_values(axes, [*values[:, 0], *expected], values[:, 1:])
     add_legend(figure, list_entries(axes))
     add_caption(figure, chosen, "bars: 95 % intervals")

@@ -1,9 +1,7 @@
 """File names that tell the figures of several groups of runs apart."""
 
 import re
-import shutil
 from collections.abc import Sequence
-from pathlib import Path
 
 from distopt.analysis.comparison.grouping import Group
 
@@ -31,19 +29,3 @@ def _tag(group: Group) -> str:
             rest.append(f"{key} {value}")
     tag = re.sub(r"[\W_]+", "-", " ".join(first + rest).lower())[:LONGEST].strip("-")
     return f"runs-{tag}" if tag.isdigit() else tag or "runs"
-
-
-def link_by_number(written: Sequence[Path], groups: Sequence[Group]) -> list[Path]:
-    """Give each group's files a second name that ends in the group's number, which scripts may rely on."""
-    numbers = {tag: number for number, tag in enumerate(tags(groups), start=1)} if groups[1:] else {}
-    links = []
-    for path in written:
-        figure, _, tag = path.stem.rpartition("_")
-        if figure and tag in numbers:
-            links.append(link := path.with_stem(f"{figure}_{numbers[tag]}"))
-            link.unlink(missing_ok=True)
-            try:
-                link.hardlink_to(path)
-            except OSError:  # a file system without links
-                shutil.copyfile(path, link)
-    return links

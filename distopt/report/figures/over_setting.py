@@ -8,7 +8,7 @@ import numpy as np
 import pandas as pd
 from matplotlib.axes import Axes
 from matplotlib.lines import Line2D
-from matplotlib.ticker import EngFormatter, FixedLocator, FuncFormatter, NullLocator
+from matplotlib.ticker import EngFormatter, FuncFormatter
 
 from distopt.analysis.comparison.grid import sort_best_first
 from distopt.analysis.comparison.grouping import Configuration
@@ -35,6 +35,7 @@ from distopt.report.figures.style import (
     wrap,
     wrap_heading,
 )
+from distopt.report.figures.ticks import label_logarithmic
 from distopt.schema.costs import COSTS
 
 TIME = "time_to_target_s"
@@ -207,8 +208,10 @@ def _format_numbers(axes: Axes, values: Any, name: str) -> None:
     for i in range(1, len(values)):
         if places[i] - places[ticks[-1]] >= TICK_GAP * np.ptp(places):
             ticks.append(i)
-    axes.xaxis.set_major_locator(FixedLocator(values[ticks].tolist()))
-    axes.xaxis.set_minor_locator(NullLocator())
+    if scale == "log":
+        label_logarithmic(axes.xaxis, values[ticks].tolist())
+    else:
+        axes.set_xticks(values[ticks])
     if values[-1] >= 1e4:
         axes.xaxis.set_major_formatter(EngFormatter(sep=""))
     else:
@@ -220,7 +223,7 @@ def _format_numbers(axes: Axes, values: Any, name: str) -> None:
 
 def _suits_log_scale(values: Any) -> bool:
     if len(values) < 3:
-        return bool(values[-1] >= 10 * values[0])
+        return False
     linear, logarithmic = (np.diff(places).max() / np.ptp(places) for places in (values, np.log(values)))
     return bool(values[-1] >= 4 * values[0] and logarithmic < linear)
 

@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 
 import numpy as np
-from matplotlib.ticker import FuncFormatter, NullLocator
 
 from distopt.analysis.comparison.grid import Profiles
 from distopt.analysis.comparison.grouping import Configuration
@@ -19,6 +18,7 @@ from distopt.report.figures.style import (
     list_entries,
     wide,
 )
+from distopt.report.figures.ticks import label_logarithmic
 from distopt.schema.costs import COSTS, TIME, Axis
 
 LINES = 8
@@ -55,9 +55,7 @@ def profile_figure(found: Profiles, configurations: Sequence[Configuration], cos
             label=label,
         )
     axes.set_xscale("log", base=2)
-    axes.set_xticks([1, 1.5, 2, 3, 4])
-    axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
-    axes.xaxis.set_minor_locator(NullLocator())
+    label_logarithmic(axes.xaxis, [1, 1.5, 2, 3, 4])
     axes.set(
         xlabel=f"{COSTS[cost].noun} to hold, relative to the {'fastest' if cost == TIME else 'least'}",
         ylabel="fraction of workloads",

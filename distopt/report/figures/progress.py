@@ -6,13 +6,15 @@ import matplotlib.axis
 import numpy as np
 import pandas as pd
 from matplotlib.axes import Axes
-from matplotlib.ticker import EngFormatter, FuncFormatter, LogLocator, MaxNLocator, NullFormatter
+from matplotlib.ticker import EngFormatter, MaxNLocator
 
+from distopt.analysis.comparison.grouping import Group
 from distopt.metrics.convergence import Curve
 from distopt.report.figures.options import current
 from distopt.report.figures.style import name_axis
+from distopt.report.figures.ticks import label_logarithmic
 from distopt.runs.results import Columns, Run
-from distopt.schema.costs import COSTS, Axis
+from distopt.schema.costs import COSTS, TIME, Axis
 
 X_LABELS: dict[Axis, str] = {
     "samples": "samples processed by all workers",
@@ -24,6 +26,22 @@ X_LABELS: dict[Axis, str] = {
 CLOCKS = {"virtual": "simulated time (s)", "wall": "wall-clock time (s)"}
 LOGGED = "commits"  # takes the place of a split for what commits record, such as a rule's own metrics
 POINTS = 500  # of a curve of such a quantity; with more updates, a point is the mean of several
+
+
+def choose_x(group: Group) -> Axis:
+    """Return the axis of a group's curves: the cost that ranks it, or for final values that of its budget."""
+    if group.tuning:
+        is_ranked_by_cost = group.tuning.goal.target is not None or group.tuning.goal.within is not None
+    else:
+        is_ranked_by_cost = not group.question.asks_final
+    return group.axis if is_ranked_by_cost or group.axis != TIME else choose_budget_axis(group.runs)
+
+
+def choose_budget_axis(runs: Sequence[Run]) -> Axis:
+    """Return updates if all runs have their budget in them, and else time."""
+    stops = [run.config["stop"] for run in runs]
+    is_in_updates = all(stop.get("updates") and not stop.get("seconds") for stop in stops)
+    return "updates" if runs and is_in_updates else TIME
 
 
 def x_label(x: Axis, runs: Sequence[Run]) -> str:
@@ -40,12 +58,8 @@ def format_x_axis(axes: Axes, x: Axis, runs: Sequence[Run], entry: float = 0.0) 
     axes.set_xlabel(name_axis(x_label(x, runs), x))
     if current().xscale == "log":
         axes.set_xscale("log")
-        axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
-        axes.xaxis.set_minor_formatter(NullFormatter())
-        low, high = axes.set_xlim(left=max(axes.get_xlim()[0], entry / 2))
-        has_two_powers = np.floor(np.log10(high)) > np.ceil(np.log10(low))
-        if high < 30 * low or not has_two_powers:  # the powers of ten would be too few
-            axes.xaxis.set_major_locator(LogLocator(subs=(1, 2, 5)))
+        axes.set_xlim(left=max(axes.get_xlim()[0], entry / 2))
+        label_logarithmic(axes.xaxis)
     else:
         axes.set_xlim(left=0)
         axes.xaxis.set_major_locator(MaxNLocator(5))

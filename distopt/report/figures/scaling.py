@@ -17,11 +17,13 @@ from distopt.report.figures.style import (
     add_legend,
     draw_times,
     list_entries,
+    log_values,
     make_room_for_crosses,
     name_axis,
     row_of,
     scale_times,
 )
+from distopt.report.figures.ticks import FEWEST
 
 LEAST = 3  # fewest numbers of workers for a curve
 
@@ -48,7 +50,7 @@ def scaling_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
         right.plot(known["workers"], known["speedup"], color=shade, marker=mark)
     ideal = [counts[0], counts[-1]]
     right.plot(ideal, np.array(ideal) / counts[0], ":", color="0.4", linewidth=0.9, label="linear")
-    right.set_yscale("log", base=2)
+    log_values(right)
     scale_times(left, pd.concat(curves.values()))
     make_room_for_crosses(left, crossed, at_top=True)
     target = f"{rows['metric'].iloc[0]} {rows['target'].iloc[0]:.15g}"
@@ -56,7 +58,6 @@ def scaling_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     right.set(ylabel=f"speed-up over {counts[0]:g} workers\n(time to hold)")
     for axes in (left, right):
         worker_axis(axes, counts)
-    right.yaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
     add_legend(figure, [entry for axes in (left, right) for entry in list_entries(axes)])
     points = pd.concat(curves.values())
     notes = ["bars: 95 % intervals"] if points["low"].notna().any() else []
@@ -83,9 +84,9 @@ def _speedup(curve: pd.DataFrame, least: float) -> "pd.Series[float]":
 
 
 def worker_axis(axes: Axes, counts: list[float]) -> None:
-    """Set a logarithmic axis with ticks at the numbers of workers, as far as their labels do not touch."""
-    axes.set_xscale("log", base=2)
+    """Put ticks at the numbers of workers, as far as their labels do not touch; logarithmically if there are three."""
     apart = [counts[0], *(b for a, b in pairwise(counts) if b / a >= (counts[-1] / counts[0]) ** 0.06)]
+    axes.set_xscale("log" if len(apart) >= FEWEST else "linear")
     axes.xaxis.set_major_locator(FixedLocator(apart))
     axes.xaxis.set_major_formatter(FuncFormatter(lambda value, _: tabulate([value])[0]))
     axes.xaxis.set_minor_locator(NullLocator())

@@ -1,4 +1,4 @@
-"""How figures look: one colour per optimizer everywhere, safe for colour-blind readers, readable at paper size."""
+"""How figures look: a usual colour for each optimizer, safe for colour-blind readers, readable at paper size."""
 
 import re
 from collections.abc import Iterable, Sequence
@@ -17,7 +17,6 @@ from matplotlib.collections import Collection
 from matplotlib.colors import to_hex, to_rgb
 from matplotlib.lines import Line2D
 from matplotlib.patches import Patch
-from matplotlib.ticker import FuncFormatter, LogLocator, MaxNLocator, NullFormatter
 
 from distopt.analysis.comparison.experiment import caption
 from distopt.analysis.comparison.grouping import Configuration
@@ -25,6 +24,7 @@ from distopt.analysis.names import resolved, short_name
 from distopt.errors import ResultsError
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.options import Color, current
+from distopt.report.figures.ticks import label_logarithmic
 from distopt.system.terminal import printable
 
 COLUMN, PAGE = 3.4, 7.0  # widths of one and of two text columns, inches
@@ -96,7 +96,7 @@ _FIXED = {
     "iag": ("#88DD77", "^"),
     "ace": ("#0000AA", "D"),
     "ca2fl": ("#003355", "s"),
-    "scaffold": ("#22AA44", "P"),
+    "scaffold": ("#EE3333", "P"),
     "fednova": ("#996600", "X"),
     "fedprox": ("#440011", "<"),
     "ringleader": ("#664477", "v"),
@@ -289,12 +289,10 @@ def steep(values: npt.NDArray[np.float64]) -> bool:
     return bool(values.size and values.min() > 0 and values.max() > 10 * values.min())
 
 
-def log_values(axes: Axes, ratio: float = 1) -> None:
-    """Make y logarithmic, with ticks that suit the ratio of the largest to the smallest value."""
+def log_values(axes: Axes) -> None:
+    """Make y logarithmic."""
     axes.set_yscale("log")
-    axes.yaxis.set_major_locator(LogLocator(subs=(1, 2, 5) if ratio < 1e4 else (1,)))
-    axes.yaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:g}"))
-    axes.yaxis.set_minor_formatter(NullFormatter())
+    label_logarithmic(axes.yaxis)
 
 
 def fit_values(axes: Axes, values: npt.ArrayLike, ends: npt.ArrayLike, log_if_steep: bool = False) -> None:
@@ -310,7 +308,7 @@ def fit_values(axes: Axes, values: npt.ArrayLike, ends: npt.ArrayLike, log_if_st
     if log_if_steep and steep(points):
         low, high = shown[shown > 0].min(), shown.max()
         room = (high / low) ** 0.05
-        log_values(axes, high / low)
+        log_values(axes)
         axes.set_ylim(low / room, high * room)
         return
     if np.ptp(shown):
@@ -333,9 +331,7 @@ def apply_y_options(axes: Axes, values: npt.NDArray[np.float64], name: str, *, w
         if not positive.size:
             raise ResultsError(f"--yscale log: {name} has no positive value; leave the option out")
         axes.set_ylim(positive.min() / 1.2, positive.max() * 1.2)
-        log_values(axes, positive.max() / positive.min())
-        if positive.max() < 4 * positive.min():  # 1, 2 and 5 would give too few ticks
-            axes.yaxis.set_major_locator(MaxNLocator(5))
+        log_values(axes)
     elif scale == "linear" and axes.get_yscale() != "linear":
         axes.set_yscale("linear")
         fit_values(axes, values, [])

@@ -102,7 +102,7 @@ function drawMetric(id, metric, wantsLogarithmic) {
   const broken = shown.flatMap((each) =>
     each.broken.filter(curvesOf).map((run) => place(each, brokenTrace(curvesOf(run), run.name, each.color))));
   const unit = axis === "bytes" ? { ticksuffix: "B" } : {};
-  const scale = isOverview() ? { type: "log", dtick: "D2", minorloglabels: "complete" } : { type: "linear", rangemode: "tozero" };
+  const scale = isOverview() ? fitProgress(drawn.map(curvesOf)) : { type: "linear", rangemode: "tozero" };
   const range = findRange(drawn.length ? drawn : shown.flatMap((each) => each.broken), metric);
   const settings = layout(
     { title: { text: group().axes[axis] }, exponentformat: "SI", ...scale, ...unit },
@@ -144,6 +144,12 @@ function splitIntoPanels(id, settings, titles) {
   });
 }
 
+/** A logarithmic axis of progress. Ticks at 1, 2 and 5 are at least three only over a factor of 10. */
+function fitProgress(curves) {
+  const isWide = curves.every(({ x }) => x.at(-1) >= 10 * x[0]);
+  return { type: "log", minorloglabels: "complete", ...(isWide ? { dtick: "D2" } : { nticks: 6 }) };
+}
+
 /** The scale, ticks and range of an axis that holds some values. */
 function fitAxis([low, high], wantsLogarithmic) {
   const logarithmic = wantsLogarithmic && low > 0;
@@ -160,7 +166,7 @@ function roundTicks(low, high) {
   for (let power = Math.floor(Math.log10(low)); power <= Math.log10(high) + 1; power++) {
     ticks.push(...[1, 2, 5].map((digit) => Number(`${digit}e${power}`)));
   }
-  return high / low < 4 ? { tickformat: "~g" } : { tickvals: ticks, ticktext: ticks.map(String) };
+  return high / low < 10 ? { tickformat: "~g" } : { tickvals: ticks, ticktext: ticks.map(String) };
 }
 
 function lineTrace({ x, y }, label, color) {
@@ -240,8 +246,8 @@ function drawTrend() {
     line.color = shades[Math.floor(alike.indexOf(line) * shades.length / alike.length)].color;
   }
   const values = [...new Set(facets[setting].filter((value) => value !== null).map(Number))].sort((a, b) => a - b);
-  const ratio = values[0] > 0 && values.at(-1) / values[0] >= 8;
-  const ticks = values.length <= 12 ? { tickvals: values, ticktext: values.map(String) } : {};
+  const ratio = values.length > 2 && values[0] > 0 && values.at(-1) / values[0] >= 8;
+  const ticks = values.length <= 12 ? { tickvals: values, ticktext: values.map(String) } : { minorloglabels: "complete" };
   const numbers = state.shown.flatMap((i) => configurations[i].numbers[measure]);
   const most = Math.max(...numbers.filter(Number.isFinite));
   const beyond = numbers.includes("inf") ? { range: [0, 1.05 * most] } : {}; // which bars may leave

@@ -1,8 +1,10 @@
 """The first figure shows the table's rows, and a contender has one title and one look in all figures."""
 
+import math
 import re
-from itertools import product
+from itertools import combinations, product
 
+import numpy as np
 import pytest
 from matplotlib.colors import to_hex
 from matplotlib.figure import Figure
@@ -13,7 +15,7 @@ from distopt.analysis.labels import Label
 from distopt.errors import ResultsError
 from distopt.optimizers.agn import agn
 from distopt.report.figures.looks import choose_looks
-from distopt.report.figures.style import add_legend, list_entries
+from distopt.report.figures.style import add_legend, color, list_entries
 from distopt.report.labels import Names, index_titles
 from distopt.schema.choices import descriptions, read_titles, resolve
 from tests.report.comparison.curves import write_run
@@ -78,6 +80,27 @@ def test_a_contender_has_one_colour_in_all_figures(tmp_path):
 def test_looks_do_not_depend_on_the_order_and_all_differ():
     assert choose_looks(["adag", "synchronous"]) == choose_looks(["synchronous", "adag"])[::-1]
     assert len({look[:2] for look in choose_looks([Label("agn", {"window": str(i)}) for i in range(100)])}) == 100
+
+
+def convert_to_lab(shade):
+    """Return an sRGB colour in CIELAB, whose distances follow what people see."""
+    linear = [part / 12.92 if part <= 0.04045 else ((part + 0.055) / 1.055) ** 2.4 for part in shade]
+    rows = (0.4339, 0.3762, 0.1899), (0.2126, 0.7152, 0.0722), (0.0178, 0.1095, 0.8728)
+    x, y, z = (max(0.008856, np.dot(row, linear)) ** (1 / 3) for row in rows)
+    return 116 * y - 16, 500 * (x - y), 200 * (y - z)
+
+
+def test_any_two_optimizers_have_colours_far_apart():
+    distances = {}
+    for pair in combinations(descriptions("optimizer"), 2):
+        distances[pair] = math.dist(*(convert_to_lab(look.color) for look in choose_looks(pair)))
+    assert min(distances.values()) > 25, min(distances, key=distances.get)
+    assert distances["fedavg", "scaffold"] > 90
+
+
+def test_the_classical_optimizers_keep_their_usual_colours_in_one_figure():
+    names = ["adag", "agn", "downpour", "dynsgd", "aeasgd"]
+    assert [look.color for look in choose_looks(names)] == [*map(color, names)]
 
 
 def test_lines_of_one_colour_do_not_differ_only_by_a_circle_and_a_polygon_that_looks_round():

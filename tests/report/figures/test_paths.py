@@ -64,7 +64,7 @@ def test_only_functions_of_the_plane_have_paths(tmp_path: Path) -> None:
     space = write(tmp_path / "space", eval_rows=write(tmp_path / "b").evals.assign(x2=0.0))
     assert [paths.drawable(run) for run in (digits, line, space)] == [False] * 3
     names = {path.name for path in plot_run(write(tmp_path / "beale"), tmp_path / "plots")}
-    assert {"paths.png", "paths.svg"} < names
+    assert "paths.png" in names
 
 
 def test_a_window_begins_when_its_worker_adopted(tmp_path: Path) -> None:

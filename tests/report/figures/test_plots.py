@@ -12,6 +12,7 @@ from distopt.report.comparison.compare import efficiencies
 from distopt.report.figures.curves import convergence_figure
 from distopt.report.figures.heatmap import efficiency_figure
 from distopt.report.figures.histograms import staleness_figure
+from distopt.report.figures.options import Options, using
 from distopt.report.figures.plots import plot_run
 from distopt.report.figures.style import color, marker
 from distopt.runs.results import load
@@ -125,12 +126,14 @@ def test_efficiency_is_annotated(configurations):
 
 @pytest.mark.slow
 def test_files_of_a_run_are_reproducible(tmp_path):
-    run = load(folders.write(tmp_path / "a"))
-    paths = plot_run(run, tmp_path / "plots")
+    run, both = load(folders.write(tmp_path / "a")), Options(formats=("png", "svg"))
+    with using(both):
+        paths = plot_run(run, tmp_path / "plots")
     names = {path.name for path in paths}
     assert names == {"loss_accuracy.png", "loss_accuracy.svg", "staleness.png", "staleness.svg"}
     content = {path: path.read_bytes() for path in paths}
-    plot_run(run, tmp_path / "plots")
+    with using(both):
+        plot_run(run, tmp_path / "plots")
     assert all(path.read_bytes() == before for path, before in content.items())
 
 
@@ -139,9 +142,7 @@ def test_runs_that_cannot_be_compared_get_figures_of_their_own(tmp_path):
     runs = [load(folders.write(tmp_path / str(n), settings=folders.config(batch_size=n))) for n in (32, 64)]
     names = {path.stem for path in plot_runs(runs, tmp_path / "plots", "updates", ["loss"])}
     drawn = ("overview", "convergence_updates", "staleness", "distance", "timeline")
-    assert names == {"overview"} | {f"{name}_{i}" for name in drawn for i in (1, 2, "batch-size-32", "batch-size-64")}
-    by_number, by_name = (tmp_path / "plots" / f"staleness_{end}.png" for end in (2, "batch-size-64"))
-    assert by_number.read_bytes() == by_name.read_bytes()
+    assert names == {"overview"} | {f"{name}_{i}" for name in drawn for i in ("batch-size-32", "batch-size-64")}
 
 
 def test_a_run_that_failed_before_its_first_commit_has_no_figures(tmp_path):

@@ -1,0 +1,76 @@
+"""What curves are drawn over, and the labels of logarithmic axes."""
+
+import numpy as np
+import pytest
+from matplotlib.figure import Figure
+
+import distopt
+from distopt.report.figures import plots
+from distopt.report.figures.ticks import label_logarithmic
+from distopt.runs.results import load
+from tests.report.comparison.curves import write_run
+from tests.report.figures.labels import read_labels, require_three_labels
+
+
+def make_logarithmic(marks=()):
+    axes = Figure().subplots()
+    axes.set_xscale("log")
+    label_logarithmic(axes.xaxis, marks)
+    return axes
+
+
+def test_every_range_has_three_to_six_labels():
+    axes = make_logarithmic()
+    for low in np.geomspace(1e-3, 1e-2, 19):
+        for ratio in (*np.geomspace(1.001, 2000, 50), 1e5, 1e6, 1e17, 1e40):
+            axes.set_xlim(low, low * ratio)
+            assert 3 <= len(read_labels(axes.xaxis)) <= 6, (low, ratio)
+
+
+@pytest.mark.parametrize(
+    ("marks", "limits", "labels"),
+    [
+        ((), (0.7, 12), "1 2 5 10"),
+        ((), (0.4, 26), "1 3 10"),
+        ((), (2.1, 19), "5 10 15"),
+        ((), (2e-7, 3), "1e−06 0.0001 0.01 1"),
+        ((4, 8, 64), (3, 70), "4 8 64"),
+        ((4, 8, 64), (3, 30), "5 10 20"),
+    ],
+)
+def test_labels_are_the_marks_or_round(marks, limits, labels):
+    axes = make_logarithmic(marks)
+    axes.set_xlim(limits)
+    assert read_labels(axes.xaxis) == labels.split()
+
+
+def test_the_law_refuses_matplotlibs_own_labels():
+    axes = Figure().subplots()
+    axes.set(yscale="log", ylim=(0.4, 26))
+    with pytest.raises(AssertionError, match="has only"):
+        require_three_labels(axes.figure)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("stop", "question", "name"),
+    [
+        ({"updates": 30}, {"metric": "accuracy"}, "convergence_updates"),
+        ({"updates": 30}, {"metric": "accuracy", "target": 0.5}, "convergence_time"),
+        ({"updates": 30}, {"metric": "accuracy", "cost": "bytes"}, "convergence_bytes"),
+        ({"updates": 30, "seconds": 20}, {"metric": "accuracy"}, "convergence_time"),
+        ({}, {"metric": "accuracy"}, "convergence_time"),
+    ],
+)
+def test_final_values_after_a_budget_in_rounds_are_drawn_over_rounds(tmp_path, stop, question, name):
+    for optimizer in ("agn", "adag"):
+        write_run(tmp_path, optimizer, stop=stop, **question)
+    overview, curves = distopt.plot(tmp_path, names=["overview", name]).values()
+    assert overview.axes[0].get_xlabel() == curves.axes[0].get_xlabel()
+
+
+def test_a_run_with_a_budget_in_rounds_is_drawn_over_them(tmp_path, monkeypatch):
+    saved = {}
+    monkeypatch.setattr(plots, "save", lambda figure, folder, name: [saved.setdefault(name, figure)])
+    plots.plot_run(load(write_run(tmp_path, "agn", stop={"updates": 30})), tmp_path)
+    assert saved["loss_accuracy"].axes[0].get_xlabel() == "updates of the center"

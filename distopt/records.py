@@ -112,6 +112,8 @@ EVALUATED = {
     BEST_MEMBER: "the ensemble's best member",
 }
 """What is evaluated, by the prefix of a metric."""
+LEAK_REMEDY = "out of dataset.features"
+"""In each warning that a feature gives the label away. A run stores only the words, by which a comparison knows it."""
 CENTER_NORM, PENALTY, DISAGREEMENT = Metric("center_norm"), Metric("penalty"), Metric(CONSENSUS, format=".3e")
 """The metrics of the parameters alone."""
 

@@ -35,54 +35,40 @@ class Kind(NamedTuple):
 
 
 EDGE = "the best setting lies on an edge of what was tried ({})"
-#: in order of weight: failed runs, unequal conditions, a goal that tells little, too little evidence, short searches
+#: in order of weight: no tuning, a void ranking, failed runs, another order, unequal conditions, short searches
 KINDS = {
-    "unreached": Kind(Effect.OBJECTS, "no setting held the target"),
-    "unfinished": Kind(Effect.INFORMS, "some runs did not finish"),
-    "unstable": Kind(Effect.OBJECTS, "some runs diverged or were unstable"),
-    "unhealthy": Kind(Effect.INFORMS, "some runs diverged, were unstable or learnt nothing"),
-    **{label: Kind(Effect.VOIDS, check.summary) for label, check in CHECKS.items() if check.voids_ranking},
-    "lost": Kind(Effect.INFORMS),
-    "replicas": Kind(Effect.OBJECTS, names_methods=True),
-    "bytes": Kind(Effect.INFORMS, names_methods=True),
-    "updates": Kind(Effect.INFORMS, names_methods=True),
-    "averaged": Kind(Effect.OBJECTS, names_methods=True),
-    "target": Kind(Effect.INFORMS, names_methods=True),
-    "releases": Kind(Effect.INFORMS),
-    "unequal": Kind(Effect.VOIDS),
-    "trials": Kind(Effect.UNDERSTATES, names_methods=True),
-    "spaces": Kind(Effect.OBJECTS, names_methods=True),
-    "budgets": Kind(Effect.INFORMS),
-    "targets": Kind(Effect.INFORMS),
-    "left_out": Kind(Effect.INFORMS),  # of advice
-    "goal": Kind(Effect.VOIDS),
-    "gain": Kind(Effect.INFORMS),  # of advice
-    "cause": Kind(Effect.INFORMS),  # of advice
-    "trivial": Kind(Effect.VOIDS),
     "untuned": Kind(Effect.OBJECTS, names_methods=True),
-    "order": Kind(Effect.INFORMS),  # of advice
-    "screening": Kind(Effect.OBJECTS),  # of advice
+    "leak": Kind(Effect.VOIDS),
+    "unreached": Kind(Effect.OBJECTS, "no setting held the target"),
+    **{label: Kind(Effect.VOIDS, check.summary) for label, check in CHECKS.items() if check.voids_ranking},
+    "unequal": Kind(Effect.VOIDS),
+    "goal": Kind(Effect.VOIDS),
+    "trivial": Kind(Effect.VOIDS),
+    "unfinished": Kind(Effect.INFORMS, "some runs did not finish, or lost workers"),
+    "unstable": Kind(Effect.OBJECTS, "some runs diverged or became unstable"),
+    "replicas": Kind(Effect.OBJECTS, names_methods=True),
+    "unhealthy": Kind(Effect.INFORMS, "some runs became unstable or learnt nothing"),
+    "averaged": Kind(Effect.OBJECTS, names_methods=True),
+    "order": Kind(Effect.INFORMS, names_methods=True),  # at another target, or by bytes
+    "conditions": Kind(Effect.INFORMS, names_methods=True),  # they differ between rows or workloads
+    "trials": Kind(Effect.UNDERSTATES, names_methods=True),  # a search was narrower than a rival's, or than asked for
+    "gain": Kind(Effect.INFORMS),  # of advice, whose statement begins with it
     "resolution": Kind(Effect.INFORMS),
-    "seeds": Kind(Effect.INFORMS),
-    "improving": Kind(Effect.INFORMS),
+    "budget": Kind(Effect.INFORMS),
     **{label: Kind(Effect.INFORMS, check.summary) for label, check in CHECKS.items() if not check.voids_ranking},
-    "shift": Kind(Effect.OBJECTS, "the final runs differ more than twofold in cost from the trials that chose them"),
     "special": Kind(Effect.OBJECTS, "the search lost to a special case of the method", names_methods=True),
     "repeats": Kind(Effect.UNDERSTATES, "the searches disagree"),
     "edge": Kind(Effect.UNDERSTATES, EDGE),
-    "late": Kind(Effect.INFORMS, "the budget ends soon after the target, so the result depends on it"),
-    "rounds": Kind(Effect.OBJECTS, "the budget has fewer rounds than the method needs"),
-    "relapse": Kind(Effect.INFORMS, "some final runs were unstable"),
+    "rounds": Kind(Effect.UNDERSTATES, "the budget has fewer rounds than the method needs"),
     "failed": Kind(Effect.UNDERSTATES, "most trials failed or missed the target"),
     "past_best": Kind(Effect.INFORMS, "some runs end worse than they were before"),
     "warning": Kind(Effect.INFORMS),  # any other of a run
-    "unsearched": Kind(Effect.INFORMS),  # of advice
-    "consensus": Kind(Effect.INFORMS),  # of advice
-    "scoring": Kind(Effect.INFORMS),  # of advice
-    "audit": Kind(Effect.OBJECTS),  # of release 0.3, which stored no kinds
+    "scope": Kind(Effect.INFORMS),  # what an advice or a benchmark has not measured
+    "audit": Kind(Effect.OBJECTS),  # a stored finding of a kind that is not listed
     "note": Kind(Effect.INFORMS),  # a contender is absent, its search space is guessed, or the record is rebuilt
 }
-OF_REFEREE = ("averaged", "bytes", "target")  # they hold only for the goal and the contenders of which they were found
+#: these hold only for the goal and the contenders of which they were found
+OF_TABLE = ("replicas", "averaged", "order", "conditions", "budget")
 
 
 def name_kind(finding: Finding) -> str:

@@ -274,7 +274,20 @@ def _conclude_sweep(folders: Sequence[Path], statuses: Sequence[str], config: An
         closing_lines.insert(0, _save_folder_table(output, sources, comparison))
         save_answer(comparison, output)
         closing_lines.insert(1, f"for a paper: {locate_answer(output)}")
-    return render_screen(comparison, closing_lines, columns(None))
+    return render_screen(comparison, closing_lines, columns(None), _suggest_tuning(arguments, comparison))
+
+
+def _suggest_tuning(arguments: Sequence[str], comparison: "Comparison") -> list[str]:
+    """Return the command that tunes what a sweep has compared; none for a primary file, which `tune` cannot read."""
+    from distopt.report.answer.commands import spell_tuning
+
+    parser = argparse.ArgumentParser()
+    add_arguments(parser)
+    given = parser.parse_intermixed_args(arguments)
+    if given.config_name != parser.get_default("config_name"):
+        return []
+    options = ["--config-dir", given.config_dir] if given.config_dir else []
+    return spell_tuning(options, given.overrides, comparison.choose_goals())
 
 
 def _save_folder_table(output: Path, sweep: "Sources", comparison: "Comparison") -> str:

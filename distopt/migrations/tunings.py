@@ -4,7 +4,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from distopt.migrations.findings import remove_guessed_remedy
+from distopt.migrations.findings import upgrade_findings
 from distopt.migrations.labels import parse_label
 from distopt.schema import SETTINGS
 
@@ -30,7 +30,7 @@ def upgrade_record(stored: Mapping[str, Any]) -> dict[str, Any]:
         **stored,
         "goal": {"axis": "time", **stored["goal"]},
         "workload": {key: value for key, value in stored["workload"].items() if key not in RETIRED},
-        "findings": [(kind, who, remove_guessed_remedy(words)) for kind, who, words in stored["findings"]],
+        "findings": upgrade_findings(stored["findings"]),
         "labels": [parse_label(text) for text in texts],
     }
 
@@ -49,7 +49,7 @@ def upgrade_journal_labels(texts: Sequence[str], stored: Sequence[Mapping[str, A
 
 def upgrade_finished_workload(stored: Mapping[str, Any]) -> dict[str, Any]:
     """Return a file below a study's `searches/` in today's format."""
-    return {"remarks": [], **stored}
+    return {**stored, "remarks": upgrade_findings(stored.get("remarks", ()))}
 
 
 def upgrade_study_row(stored: Mapping[Any, Any]) -> dict[str, Any]:

@@ -94,11 +94,11 @@ def senders(tmp_path):
 @pytest.mark.slow
 def test_bytes_rank_otherwise_than_time_and_the_screen_says_so(senders, capsys):
     assert read_statements(senders)[0].startswith("Uncompressed leads.")
-    assert read_caveats(senders)["bytes"] == "By bytes, top-k 10 % leads; rank by them with cost=bytes"
+    assert read_caveats(senders)["order"] == "By bytes, top-k 10 % leads; rank by them with cost=bytes"
     assert read_statements(senders, cost="bytes") == [
         "Top-k 10 % leads. Too few seeds for a verdict: uncompressed needs 5.0 times as many bytes."
     ]
-    assert "bytes" not in read_caveats(senders, cost="bytes")
+    assert "order" not in read_caveats(senders, cost="bytes")
     best = json.loads(read_table(senders, capsys, "--table", "best", "--cost", "bytes_up", "--format", "json"))
     assert [row["bytes_up_to_hold"] for row in best["rows"]] == [40_000, 8_000]
     assert "16.0 kB" in read_table(senders, capsys, "--cost", "bytes")
@@ -153,7 +153,7 @@ def test_figures_take_the_axis_of_the_cost(senders):
 def test_the_screen_is_silent_on_bytes_if_only_the_optimizer_varies(tmp_path):
     write_sender(tmp_path, "agn", 1000, 4)
     write_sender(tmp_path, "adag", 100, 8)
-    assert "bytes" not in read_caveats(tmp_path)
+    assert "order" not in read_caveats(tmp_path)
 
 
 @pytest.mark.slow
@@ -195,9 +195,9 @@ def test_updates_of_synchronous_and_asynchronous_methods_get_a_caveat(tmp_path):
     rounds = write_run(tmp_path, "averaging")
     folders.commits().assign(update=np.arange(200) // 4 + 1).to_parquet(rounds / "commits.parquet")
     caveats = read_caveats(tmp_path, cost="updates")
-    assert caveats["updates"].startswith("An update of AGN is one worker's commit")
-    assert caveats["late"].startswith("AGN: the budget ends soon")
-    assert not {"updates", "late"} & read_caveats(tmp_path).keys()
+    assert caveats["conditions"].startswith("An update of AGN is one worker's commit")
+    assert caveats["budget"].startswith("AGN: the budget ends soon")
+    assert not {"conditions", "budget"} & read_caveats(tmp_path).keys()
 
 
 @pytest.mark.parametrize(
@@ -324,7 +324,7 @@ def test_whatever_a_sweep_varies_competes(tmp_path, slow, fast, leader):
 def test_groups_compete_only_with_the_same_data_and_target(tmp_path):
     write_run(tmp_path, "agn", final=0.8, batch_size=16)
     write_run(tmp_path, "agn", final=0.9, batch_size=64)
-    assert (read_statements(tmp_path), "targets" in read_caveats(tmp_path)) == ([], True)
+    assert (read_statements(tmp_path), "own target" in read_caveats(tmp_path)["conditions"]) == ([], True)
     write_run(tmp_path, "agn", arrival_s=1, dataset={"name": "mnist"})
     (statement,) = read_statements(tmp_path, target=0.7)
     assert "batch size 64) leads" in statement

@@ -52,8 +52,9 @@ def test_a_sweep_of_five_methods_on_two_workloads_fits_one_screen(tmp_path):
 
 
 def test_caveats_are_merged_ordered_and_counted(tmp_path):
-    times = {"adag": 10, "agn": 20, "diloco": 70}
-    of_both = [Finding("failed", "agn", "9 of 10 trials failed"), Finding("edge", "adag", "x=1")]
+    times = {"adag": 10, "agn": 20, "diloco": 30}
+    of_both = [Finding("past_best", "agn", "it rose"), Finding("failed", "agn", "9 of 10 trials failed")]
+    of_both.append(Finding("edge", "diloco", "x=1"))
     of_wan = [Finding("edge", "agn", "y=2"), Finding("unstable", "agn", "it diverged")]
     records = [make_record(tmp_path, "lan", times, findings=of_both)]
     records.append(make_record(tmp_path, "wan", times, findings=of_both + of_wan))
@@ -61,14 +62,11 @@ def test_caveats_are_merged_ordered_and_counted(tmp_path):
     assert show(result).split("\n\n")[-2].splitlines() == [
         "Caveats (1 more in the report)",
         "  AGN on WAN: it diverged.",
-        "  ADAG, and AGN on WAN: the best setting lies on an edge of what was tried (x, y).",
-        "  DiLoCo: the budget of 100 s ends soon after the target, so the time may be too low.",
+        "  DiLoCo, and AGN on WAN: the best setting lies on an edge of what was tried (x, y).",
+        "  AGN: 9 of 10 trials failed.",
     ]
     notes = json.loads(render_best(compare_runs(gather([result])), "json", is_timed=True))["notes"]
-    assert notes[-3:-1] == [
-        "AGN on WAN: y=2",
-        "DiLoCo: the budget of 100 s ends soon after the target, so the time may be too low.",
-    ]
+    assert notes[-4:] == ["DiLoCo: x=1", "AGN on WAN: y=2", "AGN: 9 of 10 trials failed.", "AGN: it rose."]
 
 
 def test_a_method_is_not_tied_with_itself(tmp_path):
@@ -156,7 +154,7 @@ def test_lost_workers_are_a_caveat(tmp_path):
     events = pd.DataFrame([Event(5, 1.0, 1, "lost")])
     events.to_parquet(write_run(tmp_path, "agn", facts=folders.info(clock="wall")) / "events.parquet")
     write_run(tmp_path, "adag", facts=folders.info(clock="wall"))
-    assert read_caveats(tmp_path)["lost"].partition(":")[0] == "AGN"
+    assert read_caveats(tmp_path)["unfinished"].partition(":")[0] == "AGN"
 
 
 @pytest.mark.parametrize(("metric", "sign"), [("accuracy", "≥"), ("loss", "≤")])
@@ -200,7 +198,7 @@ def test_a_lead_within_one_evaluation_may_be_none(tmp_path):
 def test_runs_with_different_budgets_get_no_common_longer_one(tmp_path):
     for epochs in (1, 2):
         write_run(tmp_path, "agn", arrival_s=30, epochs=epochs)
-    assert read_caveats(tmp_path)["improving"] == "2 of these 2 runs were still improving."
+    assert read_caveats(tmp_path)["budget"] == "2 of these 2 runs were still improving."
 
 
 @pytest.mark.parametrize(

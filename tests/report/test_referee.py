@@ -3,7 +3,6 @@
 import numpy as np
 import pytest
 
-from distopt.analysis.referee import question_tuning
 from distopt.analysis.tuning.record import Record
 from distopt.runs.results import load
 from scripts.tools import folders
@@ -15,13 +14,13 @@ from tests.search.tuning.made_up import TIME, search
 def test_a_weak_rival_that_lowers_the_target_is_noticed(tmp_path):
     write_run(tmp_path, "adag", 0.85, 4)
     write_run(tmp_path, "agn", 0.95, 6)
-    assert "target" not in read_caveats(tmp_path)
+    assert "order" not in read_caveats(tmp_path)
     folders.write(
         tmp_path / "slow", settings=folders.config("dynsgd"), eval_rows=draw_curve([0, 1, 2, 20], [0.1, 0.8, 0.8, 0.8])
     )
     assert read_statements(tmp_path)[0].startswith("DynSGD leads")
-    assert read_caveats(tmp_path)["target"] == (
-        "The order changes: ADAG leads at the harder target 0.85; rank by it with distopt compare --target=0.85"
+    assert read_caveats(tmp_path)["order"] == (
+        "The order changes: ADAG leads at the harder target 0.85; rank by it with target=0.85"
     )
     assert read_statements(tmp_path, target=0.85)[0].startswith("ADAG leads")
 
@@ -31,7 +30,7 @@ def test_a_sweep_has_no_luck_so_a_small_change_of_the_order_is_said(tmp_path, st
     curves = {"adag": draw_curve([0, 1, 14], [0.1, 0.8, 0.9]), "agn": draw_curve([0, steady_s], [0.1, 0.9])}
     for name, rows in curves.items():
         folders.write(tmp_path / name, settings=folders.config(name), eval_rows=rows)
-    assert ("AGN leads at the harder target 0.9" in read_caveats(tmp_path, target=0.8).get("target", "")) == is_said
+    assert ("AGN leads at the harder target 0.9" in read_caveats(tmp_path, target=0.8).get("order", "")) == is_said
 
 
 def draw_curve(times, values, **others):
@@ -45,19 +44,19 @@ def question(folder, curves):
     """Return the findings on a tuning whose contenders have the given evaluations with six seeds."""
     goal, runs, searches = TIME._replace(within=20, horizon=20), {}, []
     for name, rows in curves.items():
-        config = folders.config(name, evaluate={"average": "polynomial"})
-        own = [load(folders.write(folder / f"{name}{i}", settings=config, eval_rows=rows)) for i in range(6)]
+        configs = [folders.config(name, seed, evaluate={"average": "polynomial"}) for seed in range(6)]
+        own = [load(folders.write(folder / f"{name}{each['seed']}", settings=each, eval_rows=rows)) for each in configs]
         runs |= {run.folder: run for run in own}
         searches.append(search(name, 1, final=tuple(map(goal.score, own))).stored)
     record = Record(folder, {"workers": "4", "launcher.name": "sim"}, goal, searches)
-    return [finding.words for finding in question_tuning(record, runs, hides_center=False)]
+    return [finding.words for finding in record.audit_runs(runs)]
 
 
 @pytest.mark.slow
 def test_a_tuning_names_who_leads_at_an_easier_target(tmp_path):
     steady, early = draw_curve([0, 8, 20], [0.1, 0.9, 0.9]), draw_curve([0, 1, 14], [0.1, 0.7, 0.81])
     assert question(tmp_path, {"a": steady, "b": early}) == [
-        "the order changes: b leads at the easier target 0.45; tune for it with target=0.45"
+        "the order changes: b leads at the easier target 0.45; rank by it with target=0.45"
     ]
 
 
@@ -68,7 +67,7 @@ def test_a_tuning_names_who_gains_from_averaged_weights(tmp_path, averaged_s, fa
         lines = [np.interp(TIMES, [0, each], [0.1, 0.81]) for each in (raw_s, average_s)]
         return draw_curve(TIMES, lines[0], average_accuracy=lines[1])
 
-    remedy = "tune for them with evaluate.average=polynomial metric=average_accuracy"
+    remedy = "rank by them with evaluate.average=polynomial metric=average_accuracy"
     expected = [f"with averaged weights, {fact}; {remedy}"] if fact else []
     assert question(tmp_path, {"a": reach(4, 4), "b": reach(12, averaged_s)}) == expected
 

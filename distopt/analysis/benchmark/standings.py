@@ -48,9 +48,9 @@ def audit_rows(rows: pd.DataFrame) -> list[Finding]:
     for label, duels in judged.groupby("compressing_baseline", sort=False):
         links = listed(duels["links"].unique())
         words = f"it is the best baseline on {links} links, but no rival of a method that does not compress"
-        findings.append(Finding("left_out", str(label), words))
+        findings.append(Finding("conditions", str(label), words))
     if not judged["goal"].str.startswith(AVERAGE).all():
-        findings.append(Finding("scoring", None, NOT_AVERAGED))
+        findings.append(Finding("scope", None, NOT_AVERAGED))
     for workload, own in rows.groupby("workload", sort=False):
         findings += _audit_order(str(workload), own)
     return findings
@@ -68,12 +68,12 @@ def _audit_method(duels: pd.DataFrame) -> Iterator[tuple[str, str]]:
     if beats_synchronous(duels):
         row = duels.iloc[duels["gain_over_synchronous_low"].argmax()]
         gain = f"on {row['synchronous_workloads']}, it is {row['gain_over_synchronous']:.2f} times as fast"
-        yield "cause", f"{gain} as synchronous SGD even with equal workers and nearly free links"
+        yield "conditions", f"{gain} as synchronous SGD even with equal workers and nearly free links"
     elif duels["gain_over_synchronous"].isna().all() and (duels["verdict"] == FASTER).any():
         needed = "the baseline synchronous, equal workers and a ratio of 0.1 or less"
-        yield "cause", f"whether its gain comes from distribution was not checked, which needs {needed}"
+        yield "scope", f"whether its gain comes from distribution was not checked, which needs {needed}"
     if ((duels["score"] > 0) & duels["detectable"].isna()).any():
-        yield "seeds", "an interval needs two runs; raise final_seeds or searches in the benchmark's file"
+        yield "scope", "an interval needs two runs; raise final_seeds or searches in the benchmark's file"
 
 
 def _audit_rivals(label: str, duels: pd.DataFrame, rows: pd.DataFrame) -> Iterator[Finding]:

@@ -103,12 +103,16 @@ class Comparison(NamedTuple):
 
         By default a tuning is ranked for its own goal, and a sweep by its cost unless it asks for final values.
         """
+        return rank_groups(self.groups, self.choose_goals(is_timed))
+
+    def choose_goals(self, is_timed: bool | None = None) -> list[Goal]:
+        """Return the goal for which `rank` ranks each group."""
         goals = []
         for each, goal in zip(self.groups, self.goals, strict=True):
             own_target = each.tuning.goal.target if each.tuning else goal.target
             keeps_target = pd.notna(own_target) and not each.question.asks_final if is_timed is None else is_timed
             goals.append(goal if keeps_target else goal._replace(target=None))
-        return rank_groups(self.groups, goals)
+        return goals
 
     @property
     def profile(self) -> pd.DataFrame:

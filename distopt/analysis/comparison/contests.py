@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from distopt.analysis.audit import audit_standings
 from distopt.analysis.comparison.contenders import CODE, OPTIMIZER, is_method_setting, name_rivals
 from distopt.analysis.comparison.edges import find_edges
 from distopt.analysis.comparison.grid import Key, identify_workload
@@ -20,19 +21,13 @@ from distopt.analysis.comparison.grouping import (
     split_name,
 )
 from distopt.analysis.comparison.rows import measure
-from distopt.analysis.comparison.target import choose_harder_target
 from distopt.analysis.comparison.varied import list_row_settings, name_setting
-from distopt.analysis.easier import find_overtaker
 from distopt.analysis.evidence import BySeed
-from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
 from distopt.analysis.labels import Label
-from distopt.analysis.referee import choose_easier_target, question_bytes, question_target
 from distopt.analysis.standings import Entry, Measure, Selection, Standings, rank
-from distopt.records import MEAN_REPLICA
 from distopt.runs.health import has_failed
 from distopt.runs.results import Run
-from distopt.schema.costs import Axis
 
 
 class Method(NamedTuple):
@@ -82,75 +77,25 @@ def name_workload_rivals(group: Group, methods: Methods) -> Methods:
 
 
 def rank_sweep(group: Group, goal: Goal, methods: Methods) -> Iterator[Standings]:
-    """Yield the standings on each workload of a group."""
+    """Yield the audited standings on each workload of a group."""
     workloads = _split_workloads(group)
     if _races_workloads(methods):
         workloads = {Label(): [each for configurations in workloads.values() for each in configurations]}
     rivals = name_workload_rivals(group, methods)
     for title, configurations in workloads.items():
-        standings = _rank_workload(configurations, goal, rivals)
-        findings = list(_question_leader(standings, configurations, goal, rivals))
-        findings += find_edges(standings, configurations)
+        entries = _enter_workload(configurations, goal, rivals)
+        standings = rank_entries(entries, goal)
+        standings = audit_standings(standings.add_findings(find_edges(standings, configurations)), goal, entries)
         conditions = dict(set.intersection(*(set(identify_workload(each)) for each in configurations)))
-        yield standings._replace(workload=group.name.add_settings(title), conditions=conditions, findings=findings)
+        yield standings._replace(workload=group.name.add_settings(title), conditions=conditions)
 
 
-def _rank_workload(configurations: Sequence[Configuration], goal: Goal, methods: Methods) -> Standings:
+def _enter_workload(configurations: Sequence[Configuration], goal: Goal, methods: Methods) -> list[Entry]:
     entered = [methods[configuration.runs] for configuration in configurations]
-    entries = [
+    return [
         enter_configuration(configuration, goal, method.rival, _describe_selection(method, entered))
         for configuration, method in zip(configurations, entered, strict=True)
     ]
-    return rank_entries(entries, goal)
-
-
-def _question_leader(
-    standings: Standings, configurations: Sequence[Configuration], goal: Goal, methods: Methods
-) -> Iterator[Finding]:
-    """Yield who leads by the workers' own models, by bytes, at an easier target, and at a harder one."""
-    median_run = standings.places[0].entry.selection.run
-    if median_run is None or not (standings.is_contested and standings.leaders):
-        return
-    yield from _question_replicas(standings, configurations, goal)
-    if goal.target is None:
-        return
-
-    def rank_at(target: float) -> Standings:
-        return _rank_workload(configurations, goal._replace(target=target), methods)
-
-    def rank_by(axis: Axis) -> Standings:
-        return _rank_workload(configurations, goal._replace(axis=axis), methods)
-
-    yield from question_bytes(standings, [each.runs[0] for each in configurations], rank_by, "rank by them with")
-    rivals = [(methods[each.runs].rival, measure(each, goal.metric, goal.split)) for each in configurations]
-    for target in (choose_easier_target(median_run, goal), choose_harder_target(rivals, goal.target)):
-        if target is not None:
-            yield from question_target(standings, target, rank_at, "rank by it with distopt compare --target={}")
-
-
-def _question_replicas(standings: Standings, configurations: Sequence[Configuration], goal: Goal) -> Iterator[Finding]:
-    """Yield a finding if the workers' own models rank otherwise; by final values, if none of them holds the target."""
-    by_runs = {configuration.runs: configuration for configuration in configurations}
-    own = goal.metric.add_prefix(MEAN_REPLICA)
-    metrics = {}  # by the runs of each place; with a server, all workers have the center
-    for place in standings.ranked:
-        if (run := place.entry.runs[0]).served or own.name in run.columns:
-            metrics[place.name, place.entry.runs] = goal.metric if run.served else own
-    if own not in metrics.values():
-        return
-    for asked in (goal, goal._replace(target=None)):
-        entries = [
-            enter_configuration(by_runs[runs], asked._replace(metric=metric), name, Selection())
-            for (name, runs), metric in metrics.items()
-        ]
-        if rank_entries(entries, asked).leaders:
-            break
-    for i, entry in enumerate(entries):
-        others = rank_entries(entries[i:], asked)
-        if ahead := others.find_place(find_overtaker(others, entry.name)):
-            fact = f"{ahead.name} is ahead of {entry.name}, ending at {ahead.entry.final:.3g} against {entry.final:.3g}"
-            yield Finding("replicas", None, f"by the workers' own models, {fact}; rank by them with metric={own.name}")
-            return
 
 
 def select_best(

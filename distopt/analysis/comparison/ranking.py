@@ -2,13 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 
-from distopt.analysis.comparison.audit import (
-    audit_budget,
-    audit_group,
-    audit_releases,
-    audit_updates,
-    audit_workload,
-)
+from distopt.analysis.comparison.audit import audit_budget, audit_group, audit_releases
 from distopt.analysis.comparison.contests import Methods, name_methods, name_workload_rivals, pool_sweeps, rank_sweep
 from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.comparison.tuned import rank_tuning
@@ -16,6 +10,8 @@ from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
 from distopt.analysis.standings import Ranking, Standings
 from distopt.runs.results import Run
+
+OWN_TARGETS = Finding("conditions", None, "each row has its own target; to rank them, set target=VALUE")
 
 
 def rank_groups(groups: Sequence[Group], goals: Sequence[Goal]) -> Ranking:
@@ -27,13 +23,13 @@ def rank_groups(groups: Sequence[Group], goals: Sequence[Goal]) -> Ranking:
     workloads = [standings for group, goal in pools for standings in _rank_and_audit(group, goal, methods)]
     shared_findings = list(audit_releases([run for group in groups for run in group.runs]))
     if len(pool_sweeps([(group, goal._replace(target=None)) for group, goal in asked], methods)) < len(pools):
-        shared_findings.append(Finding("targets", None, "each row has its own target; to rank them, set target=VALUE"))
+        shared_findings.append(OWN_TARGETS)
     for group, goal in zip(groups, goals, strict=True):
         workloads += rank_tuning(group, goal) if group.tuning else ()
-    if len(methods) > 1:
-        swept = [standings for standings in workloads if standings.places[0].entry.runs in methods]
-        shared_findings += audit_budget(_list_runs(swept), [run for group in sweeps for run in group.runs])
-    workloads = [standings.add_findings([*audit_updates(standings), *shared_findings]) for standings in workloads]
+    if sum(len(group.configurations) for group in groups) > 1:
+        shown = _list_runs(filter(_depends_on_ends, workloads))
+        shared_findings += audit_budget(shown, [run for group in sweeps for run in group.runs])
+    workloads = [standings.add_findings(shared_findings) for standings in workloads]
     rows: list[str] = [method.rival for group, _ in pools for method in name_workload_rivals(group, methods).values()]
     rows += [each.name for group in groups for each in group.configurations if each.runs not in methods]
     return Ranking.join(workloads, rows)
@@ -42,7 +38,12 @@ def rank_groups(groups: Sequence[Group], goals: Sequence[Goal]) -> Ranking:
 def _rank_and_audit(group: Group, goal: Goal, methods: Methods) -> list[Standings]:
     of_group: list[Finding] = list(audit_group(group))
     workloads = rank_sweep(group, goal, methods)
-    return [standings.add_findings([*audit_workload(standings, goal), *of_group]) for standings in workloads]
+    return [standings.add_findings(of_group) for standings in workloads]
+
+
+def _depends_on_ends(standings: Standings) -> bool:
+    """Return whether the ends of the runs decide a table: its final values, or the default target of a sweep."""
+    return not (standings.measure.is_timed and standings.places[0].entry.selection.searches)
 
 
 def _list_runs(workloads: Iterable[Standings]) -> list[Run]:

@@ -1,14 +1,13 @@
 """The target of a comparison for which the user has named none."""
 
 from collections.abc import Sequence
-from decimal import ROUND_CEILING, Context
 from typing import NamedTuple
 
 import numpy as np
 
 from distopt.analysis.comparison.grid import Key, identify_workload
 from distopt.analysis.comparison.rows import Measured
-from distopt.analysis.easier import NEAR
+from distopt.analysis.easier import round_up
 from distopt.analysis.goal import HOLD
 from distopt.metrics.convergence import find_best_held, to_hold, to_target
 from distopt.runs.health import has_failed, has_lost_target
@@ -65,25 +64,8 @@ def _shorten_target(measured: Sequence[Measured], cost: float) -> float:
         return [(to_target(curve, target, better), to_hold(curve, target, HOLD, better)) for curve in curves]
 
     times = list_times(sign * cost)
-    rounded = (sign * _round_up(str(cost), digits) for digits in range(4, 16))
+    rounded = (sign * round_up(str(cost), digits) for digits in range(4, 16))
     return next((target for target in rounded if list_times(target) == times), sign * cost)
-
-
-def _round_up(number: str, digits: int) -> float:
-    return float(Context(prec=digits, rounding=ROUND_CEILING).create_decimal(number))
-
-
-def choose_harder_target(rivals: Sequence[tuple[str, Measured]], target: float) -> float | None:
-    """Return the best value that two rivals hold, with four digits; None unless it is clearly beyond a target."""
-    costs: dict[str, float] = {}
-    for rival, measured in rivals:
-        if (attainment := _measure_attainment(measured)) and not attainment.has_failed:
-            costs[rival] = min(attainment.cost, costs.get(rival, np.inf))
-    if len(costs) < 2:
-        return None
-    sign = rivals[0][1].metric.sign
-    cost = _round_up(f"{sorted(costs.values())[1]:.7g}", 4)
-    return sign * cost if cost < sign * target - NEAR * abs(target) else None
 
 
 def _collect_attainments(measured: Sequence[Measured]) -> list[dict[str, list[Attainment]]]:

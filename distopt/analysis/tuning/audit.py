@@ -1,35 +1,47 @@
-"""What speaks against the result of a tuning; `distopt.analysis.findings` lists the kinds."""
+"""The findings on the trials of a search; `analysis.audit` has those on its final runs."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
-from pathlib import PurePath
 
 import numpy as np
 
 from distopt.analysis.findings import EDGE, Finding
-from distopt.analysis.goal import GROWTH, HOLD, SPAN, Goal, Score
+from distopt.analysis.goal import GROWTH, HOLD, SPAN, Goal
 from distopt.analysis.tuning.tuned import Tuned, by_label
 from distopt.errors import listed
-from distopt.metrics.statistics import FEWEST, paired_difference
+from distopt.metrics.statistics import paired_difference
 from distopt.schema.costs import TIME
 
 CLEAR = 1.25  # ratio of times from which a method has lost to its special case
 GROSS = 2.0  # the same for a loss in a single search
 DISAGREE = 1.5  # ratio of the slowest search's time to the fastest one's
-SHIFT = 2.0  # ratio of the times of final runs and chosen trials; selection bias typically gives up to 1.3
 UNEVEN = 2.0  # ratio of the trials that searches made, from which they cannot have been allowed equally many
+UNEQUAL_TIME = Finding(
+    "unequal", None, "runs had equal samples, not equal time; with a schedule, set schedule.length and stop.seconds"
+)
 #: by contender and inner optimizer: the keys that its search could set, each with its list of values or else empty
 InnerSpaces = Mapping[str, Mapping[str, Mapping[str, str]]]
 
 
-def audit(searches: Sequence[Tuned], goal: Goal, min_rounds: Mapping[str, int]) -> list[Finding]:
+def audit_trials(searches: Sequence[Tuned], goal: Goal, min_rounds: Mapping[str, int]) -> list[Finding]:
     """Return the findings; `min_rounds` are the contenders', by label."""
     grouped = by_label(searches)
-    found = [Finding(kind, None, words) for kind, words in (*_of_goal(searches, goal), *_shift(searches, goal))]
+    findings = audit_goal(searches, goal)
+    if goal.target is not None and goal.axis == TIME and not goal.equal:
+        findings.append(UNEQUAL_TIME)
     for label, own in grouped.items():
-        each = (*_of_search(own, goal, min_rounds[label]), *_special(own, grouped, goal), *_repeats(own, goal))
-        found += [Finding(kind, label, words) for kind, words in (*list_instabilities(own, goal), *each)]
-    return found
+        facts = (*_of_search(own, goal, min_rounds[label]), *_special(own, grouped, goal), *_repeats(own, goal))
+        findings += [Finding(kind, label, words) for kind, words in facts]
+    return findings
+
+
+def audit_goal(searches: Sequence[Tuned], goal: Goal) -> list[Finding]:
+    """Return the findings on a goal that is too easy, or that trials miss or lose again."""
+    findings = [Finding(kind, None, words) for kind, words in _of_goal(searches, goal)]
+    for label, own in by_label(searches).items():
+        if count_exploded_trials([search for search in own if not search.has_scored], goal):
+            findings.append(Finding("unstable", label, "trials reach the target and then become unstable"))
+    return findings
 
 
 def compare_trials(tunings: Sequence[tuple[Sequence[Tuned], Mapping[str, int]]]) -> list[Finding]:
@@ -63,35 +75,7 @@ def compare_spaces(spaces: InnerSpaces) -> Iterator[Finding]:
                 narrower.setdefault(rival, keys)
         for rival, keys in list(narrower.items())[:1]:
             fact = f"unequal search spaces: {rival} could try other values of {listed(keys)}"
-            yield Finding("spaces", label, f"{fact}; give all methods the same values, or none")
-
-
-def audit_evidence(searches: Sequence[Tuned], goal: Goal) -> Iterator[Finding]:
-    """Yield the findings that follow from the final runs alone, and so are not stored."""
-    contenders = by_label(searches)
-    most = max(sum(len(search.reported) for search in own) for own in contenders.values())
-    if len(contenders) > 1 and 0 < most < FEWEST:
-        yield Finding("seeds", None, f"a verdict needs {FEWEST} final runs; leave out final_seeds")
-    for label, own in contenders.items():
-        finals = [score for search in own for score in search.reported]
-        if unfinished := sum(score.ending == "failed" and not score.unstable for score in finals):
-            yield Finding("unfinished", label, f"{unfinished} of {len(finals)} final runs did not finish")
-        if goal.target is not None and goal.limit < HOLD * goal.value(finals) < np.inf:
-            fact = f"the budget of {goal.within:.3g} s ends soon after the target"
-            yield Finding("late", label, f"{fact}, so the time may be too low")
-
-
-def list_instabilities(own: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]:
-    """Yield the kind and words of the findings on a contender's unstable runs."""
-    finals = [score for search in own for score in search.reported]
-    if exploded := [score for score in finals if score.has_exploded]:
-        outcome = "diverged" if goal.target is None else "are unstable and miss the target"
-        yield "unstable", f"{len(exploded)} of {len(finals)} final runs {outcome}{_name_runs(exploded)}"
-    if relapsed := [score for score in finals if score.unstable and not score.has_exploded]:
-        outcome = "are unstable" if goal.target is None else "are unstable, although they end at the target"
-        yield "relapse", f"{len(relapsed)} of {len(finals)} final runs {outcome}{_name_runs(relapsed)}"
-    if count_exploded_trials([search for search in own if not search.has_scored], goal):
-        yield "unstable", "trials reach the target and then become unstable"
+            yield Finding("trials", label, f"{fact}; give all methods the same values, or none")
 
 
 def count_exploded_trials(searches: Sequence[Tuned], goal: Goal) -> int:
@@ -103,11 +87,6 @@ def count_exploded_trials(searches: Sequence[Tuned], goal: Goal) -> int:
     return sum(
         any(run.has_exploded and goal.sign * run.best <= target_cost for run in trial.scores) for trial in trials
     )
-
-
-def _name_runs(scores: Sequence[Score]) -> str:
-    names = [PurePath(score.folder).name for score in scores if score.folder]
-    return f" ({listed(names, 3)})" if names else ""
 
 
 def _of_goal(searches: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]:
@@ -140,19 +119,6 @@ def _of_goal(searches: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]
             "trivial",
             f"the target is reached at the first evaluation, after 1/{SPAN} of the budget; lower the budget",
         )
-    if not goal.equal:
-        yield "unequal", "runs had equal samples, not equal time; with a schedule, set schedule.length and stop.seconds"
-
-
-def _shift(searches: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]:
-    """Yield a finding if the times of the chosen trials do not carry over to the test half and its fresh seeds."""
-    if goal.target is None or (goal.split, goal.reported_on) != ("validation", "test"):
-        return
-    cap = SPAN * goal.earliest or np.inf  # a miss proves no more than this
-    pairs = [(min(goal.value(each.final), cap), goal.value(each.scores)) for each in searches if each.finished]
-    ratios = [test / validation for test, validation in pairs if 0 < validation < np.inf]
-    if ratios and not 1 / SHIFT <= (ratio := float(np.median(ratios))) <= SHIFT:
-        yield "shift", f"the final runs cost {ratio:.2g} times as much as the trials that chose their settings"
 
 
 def _edges(own: Sequence[Tuned]) -> str:

@@ -5,12 +5,12 @@ from collections.abc import Mapping, Sequence
 
 import numpy as np
 
+from distopt.analysis.audit import audit_standings
 from distopt.analysis.evidence import INSTANT_S, LUCK, Finals, Times
 from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
 from distopt.analysis.labels import Label
 from distopt.analysis.standings import Entry, Measure, Selection, Standings, rank
-from distopt.analysis.tuning.audit import audit_evidence
 from distopt.analysis.tuning.tuned import Tuned, by_label
 
 NO_SETTING = "no successful trial"
@@ -34,7 +34,7 @@ def rank_searches(
     if is_rescored and goal.target is None:
         entries = [entry._replace(scores=entry.scores._replace(luck=0.0)) for entry in entries]
     standings = rank(Measure(goal.measure, goal.metric.better, goal.target, axis=goal.axis), entries)
-    return standings.add_findings([*findings, *audit_evidence(searches, goal)])
+    return audit_standings(standings.add_findings(findings), goal)
 
 
 def collect_scores(searches: Sequence[Tuned], goal: Goal) -> Times | Finals:
@@ -83,4 +83,5 @@ def _enter_contender(searches: Sequence[Tuned], goal: Goal, special: SpecialCase
         seeds=sum(search.seeds for search in searches),
         final=float(np.mean([score.last for score in finals])) if finals else np.nan,
         has_failed=any(score.unstable or score.ending == "failed" for score in reported),
+        stored_scores=tuple(reported),
     )

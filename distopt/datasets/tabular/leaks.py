@@ -10,6 +10,7 @@ from distopt.datasets.tabular.conversion import Columns
 from distopt.datasets.tabular.options import TableSpec
 from distopt.datasets.tabular.roles import COUNTING, IDENTIFIER, ROW_NUMBERS, Roles, counts_rows
 from distopt.errors import listed
+from distopt.records import LEAK_REMEDY
 
 ROWS, VALUES = 5000, 1 << 22  # most rows and values that are examined
 EVIDENCE = 15  # a pattern counts if its probability by chance is below exp(-15)
@@ -46,7 +47,7 @@ def found(values: Columns, roles: Roles, spec: TableSpec) -> list[str]:
     codes, warnings = _rank(y), []
     if not (_is_single(y, spec) and codes.any()):
         return []
-    way = "leave it out of dataset.features, or choose another dataset.label"
+    way = f"leave it {LEAK_REMEDY}, or choose another dataset.label"
     for i, (name, kind) in enumerate(roles.features.items()):
         column, numeric = x[:, i], kind == NUMBERS
         if _copies_label(column, y, codes, numeric=numeric, spec=spec):
@@ -55,7 +56,7 @@ def found(values: Columns, roles: Roles, spec: TableSpec) -> list[str]:
             warnings.append(f"column {name} alone determines the label {label}; if that is a leak, {way}")
     if regression and not chosen and len(terms := _terms(x, y)) > 1:
         names = listed(np.array([*roles.features])[terms], 5)
-        warnings.append(f"the label {label} is a sum or difference of {names}; leave them out of dataset.features")
+        warnings.append(f"the label {label} is a sum or difference of {names}; leave them {LEAK_REMEDY}")
     return warnings
 
 

@@ -1,10 +1,10 @@
 """Findings as caveats: merged over contenders and workloads, and ordered by weight."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple
 
-from distopt.analysis.findings import KINDS, Effect, Finding, name_kind
+from distopt.analysis.findings import KINDS, Effect, name_kind
 from distopt.analysis.standings import Standings
 from distopt.errors import listed
 from distopt.report.answer.wording import join_clauses, join_names, name_workload
@@ -34,7 +34,7 @@ def list_caveats(workloads: Sequence[Standings], names: Names) -> list[Caveat]:
     """Return the caveats on some workloads, the weightiest first."""
     sightings: dict[str, dict[str, list[Sighting]]] = {kind: {} for kind in KINDS}  # by kind and words
     for standings in workloads:
-        for finding in _select_findings(standings):
+        for finding in standings.findings:
             kind = name_kind(finding)
             words = _use_titles(finding.words, standings, names) if KINDS[kind].names_methods else finding.words
             sighting = Sighting(finding.optimizer, name_workload(standings, names))
@@ -62,14 +62,6 @@ def add_voiding_caveats(caption: str, workloads: Sequence[Standings], names: Nam
     """Return the caption of a table that is read alone, followed by the caveats that void its ranking."""
     caveats = [caveat for caveat in list_caveats(workloads, names) if KINDS[caveat.kind].effect is Effect.VOIDS]
     return " ".join([caption, *(f"Caveat: {caveat.sentence.removesuffix('.')}." for caveat in caveats)])
-
-
-def _select_findings(standings: Standings) -> Iterator[Finding]:
-    """Yield the findings, except for what a method needs whose best setting makes it another."""
-    for finding in standings.findings:
-        place = standings.find_place(finding.optimizer)
-        if not (finding.kind == "rounds" and place and place.entry.selection.special_cases):
-            yield finding
 
 
 def _use_titles(words: str, standings: Standings, names: Names) -> str:

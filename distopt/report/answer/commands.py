@@ -1,13 +1,17 @@
 """The best settings of a ranking, as commands that repeat a stored run."""
 
+import re
 import shlex
 from collections.abc import Iterator, Sequence
 
+from distopt.analysis.goal import Goal
 from distopt.analysis.repeat import repeat_run
 from distopt.analysis.standings import Place, Ranking
 from distopt.report.answer.wording import name_row, name_workload
 from distopt.report.labels import Names
 from distopt.system.terminal import wrapped
+
+_ONLY_OF_SWEEPS = re.compile(r"seed|name|output|hydra[./].*")  # a tuning has its own seeds, folder and processes
 
 
 def list_commands(ranking: Ranking, names: Names) -> Iterator[tuple[str, str]]:
@@ -34,6 +38,16 @@ def format_best_commands(ranking: Ranking, names: Names, width: int, room: int) 
             heading = f"Best setting on {workload} ({len(leaders) - 1} more in the report)"
             return [heading, *_format_command(place, names, width)]
     return lines
+
+
+def spell_tuning(options: Sequence[str], overrides: Sequence[str], goals: Sequence[Goal]) -> list[str]:
+    """Return the command that tunes the methods of a sweep for the goal of its table, given the sweep's arguments."""
+    by_key = {word.partition("=")[0].lstrip("+~"): word for word in overrides}
+    kept = [word for key, word in by_key.items() if not _ONLY_OF_SWEEPS.fullmatch(key)]
+    targets = {goal.target for goal in goals}
+    if "target" not in by_key and len(targets) == 1 and None not in targets:
+        kept.append(f"target={targets.pop()}")
+    return ["distopt", "tune", *options, *kept]
 
 
 def _format_command(place: Place, names: Names, width: int) -> list[str]:

@@ -4,6 +4,7 @@ import math
 from collections.abc import Iterator, Sequence
 
 from distopt.analysis.evidence import MARGIN, Setback
+from distopt.analysis.findings import KINDS, Effect, name_kind
 from distopt.analysis.pairs import list_pairs
 from distopt.analysis.standings import Measure, Place, Standings
 from distopt.analysis.verdicts import Verdict
@@ -43,7 +44,19 @@ def describe_standings(standings: Standings, names: Names) -> str:
         if rivals := _list_rivals(standings, verdict):
             sentences.append(f"{heading}: {_describe_gaps(rivals, standings.measure, names)}")
     sentences += _describe_setbacks(standings, names)
+    sentences += _qualify_verdicts(standings)
     return " ".join(f"{sentence}." for sentence in sentences)
+
+
+def _qualify_verdicts(standings: Standings) -> Iterator[str]:
+    """Yield what keeps a reader from taking the verdicts at face value, if a finding contradicts them."""
+    if not (standings.is_contested and standings.leaders):
+        return
+    kinds = set(map(name_kind, standings.findings))
+    if any(KINDS[kind].effect is Effect.VOIDS for kind in kinds):
+        yield "But a caveat voids this ranking"
+    elif "replicas" in kinds:
+        yield "But that holds for the average of the workers' models, and not for their own"
 
 
 def describe_top(standings: Standings, names: Names) -> list[str]:

@@ -16,7 +16,7 @@ from distopt.analysis.goal import Score
 from distopt.analysis.names import ONE_WORKER_LABEL
 from distopt.analysis.repeat import repeat_median_run, spell_command
 from distopt.analysis.standings import Standings
-from distopt.analysis.tuning.audit import audit, list_instabilities
+from distopt.analysis.tuning.audit import audit_goal
 from distopt.analysis.tuning.outcome import TIME
 from distopt.analysis.tuning.record import Record, read_request, workload_of, write
 from distopt.analysis.tuning.tuned import Tuned
@@ -37,7 +37,7 @@ from distopt.search.tuning.journal import turn
 from distopt.search.tuning.remarks import audit_final_runs
 from distopt.system.files.rescue import retry_write
 
-SCREENING = Finding("screening", None, "the search ran on an ideal cluster; distopt tune searches on yours")
+SCREENING = Finding("trials", None, "the search ran on an ideal cluster; distopt tune searches on yours")
 
 
 def collect_advice(found: Measured) -> Advice:
@@ -48,7 +48,7 @@ def collect_advice(found: Measured) -> Advice:
     easier = targets.table(found)
     findings = [SCREENING] if record.standings.is_contested else []
     findings += _audit_search(found, record.standings, rows)
-    findings += audit_final_runs(record)
+    findings += audit_final_runs(record, question.methods)
     findings += advice.compare_leaders(easier, rows["optimizer"][0])
     searched = [
         {"optimizer": label, "setting": str(question.spell_method(each.method, each.setting)), "updates": each.updates}
@@ -162,15 +162,9 @@ def _audit_search(found: Measured, standings: Standings, rows: pd.DataFrame) -> 
     for label, rungs in found.ladders.items():
         chosen = next((rung.setting for rung in rungs if rung.scores), None)
         searches.append(Tuned(label, 0, tuple(trial for rung in rungs for trial in rung.trials), chosen=chosen))
-    every = audit(searches, plan.goal, dict.fromkeys(found.ladders, 1))
-    kinds = ("trivial", "unreached", "unstable")  # the others compare equal searches
-    told = [each for each in every if each.kind in kinds]
-    for label, finalist in found.finals.items():
-        told += [Finding(kind, label, words) for kind, words in list_instabilities([finalist], plan.goal)]
+    told = audit_goal(searches, plan.goal)
     told += _list_unsearched(found)
-    short_runs = regime.list_short_runs(found, rows)
-    is_short_proxy = bool(short_runs and plan.experiment.config["cluster"]["proxy_for"])
-    told += advice.judge_gain(standings, is_short_proxy=is_short_proxy) + short_runs
+    told += advice.judge_gain(standings, is_short_proxy=regime.is_short_proxy(found, rows))
     if not found.whole:
         words = f"minutes={plan.question.minutes:g} ended the search early; repeat the command to resume it"
         told.append(Finding("unfinished", None, words))
@@ -185,7 +179,7 @@ def _audit_search(found: Measured, standings: Standings, rows: pd.DataFrame) -> 
             told.append(Finding("edge", label, words))
         if used.exchanges.timings[0].load.peering:
             words = "the mean of its replicas reaches the target; the one all-reduce that forms it is not counted"
-            told.append(Finding("consensus", label, words))
+            told.append(Finding("scope", label, words))
         if misses := sum(each.ending != "scored" and not each.unstable for each in tuned.final):
             words = f"{misses} of {len(tuned.final)} final runs miss the target"
             told.append(Finding("failed", label, words))
@@ -198,7 +192,7 @@ def _list_unsearched(found: Measured) -> Iterator[Finding]:
         method, settings = found.plan.ideal[label], [trial.setting for rung in rungs for trial in rung.trials]
         values = {key: {each.get(key) for each in settings} - {None} for key in select_searched(method, method.space)}
         if keys := [key for key in values if len(values[key]) == 1]:
-            yield Finding("unsearched", label, f"{listed(keys)} stayed at the default; more trials would search that")
+            yield Finding("scope", label, f"{listed(keys)} stayed at the default; more trials would search that")
 
 
 def audit_scoring(found: Measured) -> list[Finding]:
@@ -208,7 +202,7 @@ def audit_scoring(found: Measured) -> list[Finding]:
         return []
     has_average = any(metric.name == name for metric in found.plan.experiment.problem.model.metrics)
     remedy = f"; evaluate.average=polynomial metric={AVERAGE}{name} scores averaged weights" if has_average else ""
-    return [Finding("scoring", None, f"speed-ups hold for a constant learning rate without weight averaging{remedy}")]
+    return [Finding("scope", None, f"speed-ups hold for a constant learning rate without weight averaging{remedy}")]
 
 
 def list_commands(found: Measured, rows: pd.DataFrame) -> dict[str, str]:

@@ -3,7 +3,6 @@
 import numpy as np
 import pandas as pd
 
-from distopt.analysis.findings import Finding
 from distopt.config import validate
 from distopt.schema.overrides import Overrides
 from distopt.search.advice.measure import Measured
@@ -33,12 +32,9 @@ def compute_step_saving(measured: Measured) -> float:
     return (baseline.seconds - baseline.start_s) / baseline.step_s / min(synchronous_steps)
 
 
-def list_short_runs(measured: Measured, rows: pd.DataFrame) -> list[Finding]:
-    """Return a finding for each method that reaches the target in fewer rounds than it declares to need."""
-    rounds_by_label = dict(zip(rows["optimizer"], rows["rounds"], strict=True))
-    findings = []
-    for method in measured.plan.question.methods:
-        if (rounds := rounds_by_label[method.label]) < method.min_rounds:
-            shortfall = f"it reaches the target in {rounds:.0f} rounds, and the method needs about {method.min_rounds}"
-            findings.append(Finding("rounds", method.label, shortfall))
-    return findings
+def is_short_proxy(measured: Measured, rows: pd.DataFrame) -> bool:
+    """Return whether the model stands for a larger one, and a method needs more rounds than the target took."""
+    if not measured.plan.experiment.config["cluster"]["proxy_for"]:
+        return False
+    rounds = dict(zip(rows["optimizer"], rows["rounds"], strict=True))
+    return any(rounds[method.label] < method.min_rounds for method in measured.plan.question.methods)

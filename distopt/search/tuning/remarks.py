@@ -1,42 +1,37 @@
-"""The findings that need a search's final runs: their warnings, and the answers to a referee's questions."""
+"""The findings that a search stores, since they need its final runs or its methods."""
 
 from collections.abc import Sequence
-from pathlib import Path
 
+from distopt.analysis.audit.referee import suggest_averaging
 from distopt.analysis.comparison.concealed import Concealer
 from distopt.analysis.findings import Finding
-from distopt.analysis.referee import question_tuning
-from distopt.analysis.run_warnings import audit_end, audit_runs
 from distopt.analysis.tuning.record import Record
 from distopt.config import validate
-from distopt.runs.results import Run, load_all
+from distopt.records import AVERAGE
+from distopt.runs.results import load_all
 from distopt.search.tuning.contenders import Contender
 from distopt.training.pipeline.stages import sketch_exchange
 from distopt.training.spec.resolve import resolve_exchange
 
 
-def audit_final_runs(record: Record) -> list[Finding]:
-    """Return the warnings about each contender's final runs, as far as these are still stored."""
-    findings: list[Finding] = []
-    for label in record.contenders:
-        runs = _load_stored(record.finals(label))
-        findings += audit_runs(label, list(map(Concealer(runs).conceal_run, runs)))
-        findings += audit_end(label, runs, record.goal)
+def audit_final_runs(record: Record, contenders: Sequence[Contender]) -> list[Finding]:
+    """Return what the audit finds in the final runs, as far as these are still stored."""
+    folders = [folder for label in record.contenders for folder in record.finals(label)]
+    runs, _ = load_all([folder for folder in folders if folder.is_dir()])
+    concealer = Concealer(runs)
+    findings = record.audit_runs({run.folder: concealer.conceal_run(run) for run in runs})
+    if not any(finding.kind == "averaged" for finding in findings) and _leads_by_own_weights(record, contenders):
+        fact = f"{record.standings.places[0].name} may evaluate averaged weights, unlike its rivals"
+        findings.append(Finding("averaged", None, f"{fact}; {suggest_averaging(record.goal)}"))
     return findings
 
 
-def ask_referee(record: Record, contenders: Sequence[Contender]) -> list[Finding]:
-    """Return the findings of `question_tuning`, likewise."""
-    if len(contenders) < 2:
-        return []
-    runs = _load_stored([folder for label in record.contenders for folder in record.finals(label)])
+def _leads_by_own_weights(record: Record, contenders: Sequence[Contender]) -> bool:
+    """Return whether the leader evaluates other weights than its center, and some rival does not."""
+    if len(contenders) < 2 or not record.standings.leaders or record.goal.metric.name.startswith(AVERAGE):
+        return False
     hiding = {contender.label for contender in contenders if _hides_center(contender)}
-    hides_center = record.standings.places[0].name in hiding and len(hiding) < len(contenders)
-    return list(question_tuning(record, {run.folder: run for run in runs}, hides_center=hides_center))
-
-
-def _load_stored(folders: Sequence[Path]) -> list[Run]:
-    return load_all([folder for folder in folders if folder.is_dir()])[0]
+    return record.standings.places[0].name in hiding and len(hiding) < len(contenders)
 
 
 def _hides_center(contender: Contender) -> bool:

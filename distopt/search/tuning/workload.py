@@ -9,6 +9,7 @@ from distopt import plugins
 from distopt.analysis.goal import Goal
 from distopt.analysis.tuning.record import OWN, read_request, workload_of
 from distopt.config import contents, located, request, validate
+from distopt.datasets.dataset import Dataset
 from distopt.errors import ConfigError, DistoptError
 from distopt.runner.contents import hash_inputs
 from distopt.runner.preparation import check
@@ -46,7 +47,7 @@ class Workload(NamedTuple):
     folder: Path = Path()  # of its runs
     contents: Mapping[str, str] = {}  # of the first contender's inputs
     request: Mapping[str, str] = {}  # see `read_request`
-    data_lines: Sequence[str] = ()  # how the user's data were read, and what was left out
+    data_lines: Sequence[str] = ()  # how the user's data were read, and the warnings about them
     listed: Mapping[str, str] = {}  # this and the next: see `Record`
     varied: Sequence[str] = ()
     # The rest describes it in the tables of a study.
@@ -99,7 +100,13 @@ def build_workload(
     config, shared = validate(contenders[0].config()), _collect_shared(contenders)
     described = shared, Path(config["output"]), hash_inputs(config), read_request(config)
     data = loaded(located(config))
-    return Workload(name, overrides, contenders, settings, goal, entrants.unfit, *described, data.told if data else ())
+    return Workload(name, overrides, contenders, settings, goal, entrants.unfit, *described, _describe_data(data))
+
+
+def _describe_data(data: Dataset | None) -> list[str]:
+    if data is None:
+        return []
+    return [*data.told, *(f"warning: {warning}" for warning in data.warnings)]
 
 
 def _limit_second_start(contender: Contender) -> Contender:

@@ -45,7 +45,7 @@ def test_the_first_by_how_much_and_how_sure(tmp_path):
     by_time, by_final = answers(tmp_path)
     assert by_time["statements"] == ["AGN leads. Behind: ADAG takes 2.0 times as long."], "untuned defaults do not win"
     assert by_time["table"].rows == [["ADAG", "10.00 [10.00, 10.00]"], ["AGN", "5.00 [5.00, 5.00]"]]
-    assert by_time["caveats"][0].startswith("Untuned defaults (ADAG, AGN)")
+    assert by_time["caveats"][0].startswith("Nothing was tuned")
     assert (by_final["statements"], by_final["caveats"]) == (["AGN leads. Behind: ADAG ends 0.4 lower."], [])
 
 
@@ -87,7 +87,7 @@ def test_nobody_arrives_and_somebody_fails(tmp_path):
     folders.write(tmp_path / "more", settings=folders.config("adag", workers=16), eval_rows=straight(0.01))
     by_time, _ = answers(tmp_path, target=0.99)
     assert by_time["statements"][1] == "16 workers: AGN and ADAG miss the target, ending at 0.4 and 0.1."
-    assert by_time["caveats"][0] == "ADAG on 4 workers: the only run did not finish (failed)."
+    assert "ADAG on 4 workers: the only run did not finish." in by_time["caveats"]
     assert by_time["table"].bold == []
 
 

@@ -129,4 +129,4 @@ def test_advice_names_what_it_left_at_its_default(tmp_path):
     words = "model=booth dataset=none optimizer=agn optimizer.window=2 workers=2 steps=20 local.learning_rate=0.3"
     question = ask([*words.split(), "target=1000", "trials=1", "final_seeds=1", f"output={tmp_path}"])
     findings = collect_advice(measure(plan(question), QUIET)).record.findings
-    assert [each.words.split()[0] for each in findings if each.kind == "unsearched"] == ["local.b1"]
+    assert [each.words.split()[0] for each in findings if "stayed at the default" in each.words] == ["local.b1"]

@@ -6,7 +6,7 @@ from collections import defaultdict
 import numpy as np
 import pytest
 
-from distopt.analysis.tuning.audit import Finding, audit, compare_trials
+from distopt.analysis.tuning.audit import Finding, audit_trials, compare_trials
 from distopt.analysis.tuning.tuned import Trial
 from distopt.datasets.dataset import Dataset
 from distopt.records import LOSS
@@ -42,18 +42,11 @@ GOOD = Trial(WORDS, (score(10.0),))
         ([search("a", 1)], TIME, ["trivial"]),
         ([search("a", INF)], TIME, ["unreached", "failed"]),
         ([search("a", 10)], TIME._replace(equal=False), ["unequal"]),
-        ([search("a", 10, 4, 4)], TIME, ["shift"]),
-        ([search("a", 10, 21, 21)], TIME, ["shift"]),
-        ([search("a", 10, INF, INF)], TIME, ["shift"]),
-        ([search("a", 60, INF, INF)], TIME, []),
-        ([search("a", 10, 13, 13)], TIME, []),
-        ([search("a", 10, 4, 4), search("b", 10), search("c", 10)], TIME, []),
-        ([search("a", 10, 4, 4)], TIME._replace(reported_on="validation"), []),
-        ([search("a", 10, 4, 4)], TIME._replace(split="train"), []),
+        ([search("a", 10, 4, 4)], TIME, []),
     ],
 )
 def test_findings(found, goal, kinds):
-    assert [each.kind for each in audit(found, goal, defaultdict(lambda: 10))] == kinds
+    assert [each.kind for each in audit_trials(found, goal, defaultdict(lambda: 10))] == kinds
 
 
 @pytest.mark.parametrize(
@@ -78,7 +71,7 @@ def test_no_winner_that_a_finding_undermines(kind, about, slower, wins):
 )
 def test_a_large_loss_to_a_special_case_counts_in_a_single_search(mine, theirs, lost):
     general = [each._replace(included={"b": WORDS}) for each in searches("a", 10, mine, 10)]
-    found = audit([*general, *searches("b", 10, theirs, 10)], TIME, defaultdict(int))
+    found = audit_trials([*general, *searches("b", 10, theirs, 10)], TIME, defaultdict(int))
     told = f"it loses to its special case b ({mine} against {theirs} in search 2)"
     assert [each.words for each in found if each.kind == "special"] == [told] * lost
 
@@ -88,7 +81,7 @@ def test_an_edge_is_named_once_for_all_searches():
         search("a", 10, edges=Overrides.parse(["x=1", "y=2"])),
         search("a", 10, edges=Overrides.parse(["x=3"]), number=1),
     ]
-    assert "(x=1 or 3, y=2)" in audit(found, TIME, {"a": 10})[0].words
+    assert "(x=1 or 3, y=2)" in audit_trials(found, TIME, {"a": 10})[0].words
 
 
 def test_the_baseline_is_that_of_the_easier_half_in_use():
@@ -115,7 +108,7 @@ def test_trivial_predictors():
 @pytest.mark.parametrize(("best", "words"), [(1.0, "the target did not hold"), (0.5, "nobody reached the target")])
 def test_a_target_that_was_touched_is_not_called_unreached(best, words):
     missed = search("a", INF, trials=(Trial(WORDS, (score(INF)._replace(best=best),)),))
-    assert audit([missed], TIME, {"a": 1})[0].words.startswith(words)
+    assert audit_trials([missed], TIME, {"a": 1})[0].words.startswith(words)
 
 
 @pytest.mark.parametrize(

@@ -111,7 +111,7 @@ def test_two_spellings_of_one_algorithm_get_the_same_time(capsys, tmp_path):
     answer = json.loads(capsys.readouterr().out)
     one, other = answer["rows"]
     assert (one["setting"], one["time_to_target_s"]) == (other["setting"], pytest.approx(other["time_to_target_s"]))
-    assert "spaces" not in {finding["kind"] for finding in answer["findings"]}
+    assert "trials" not in {finding["kind"] for finding in answer["findings"]}
 
 
 def test_a_caveat_names_the_setting_also_across_commands(capsys, tmp_path):

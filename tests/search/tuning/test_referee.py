@@ -58,7 +58,7 @@ def test_a_placebo_that_averages_its_weights_never_wins_without_the_remark(overr
     screen = " ".join(render_answer(result).split())
     assert "declared leads." in screen
     assert result.winner is None
-    remedy = re.search(r"averaged weights.*?; tune for them with (\S+ \S+)", screen)[1]
+    remedy = re.search(r"averaged weights.*?; rank by them with (\S+ \S+)", screen)[1]
     assert remedy == "evaluate.average=polynomial metric=average_loss"
 
 

@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from distopt.analysis.study.clusters import tabulate_tiers
-from distopt.analysis.tuning.audit import audit
+from distopt.analysis.tuning.audit import audit_trials
 from distopt.report.table import with_interval
 from tests.search.study.results import WAN, result
 from tests.search.tuning.made_up import FINAL, TIME, search, searches, table, verdict
@@ -39,7 +39,7 @@ def test_a_worse_search_never_improves_a_standing(unit, times, which, to):
         made = [[search(name, *own)] if unit == "seed" else searches(name, *own) for name, own in values.items()]
         found = [each for own in made for each in own]
         rows = table(found, goal)
-        return rows, verdict(found, goal, audit(found, goal, dict.fromkeys(times, 1)))[0] == "b"
+        return rows, verdict(found, goal, audit_trials(found, goal, dict.fromkeys(times, 1)))[0] == "b"
 
     (before, won), (after, wins) = judged(times), judged(worsened(times, which, to))
     assert_no_better(before, after, () if unit == "final" else ("time_to_target_s", "slowdown"))

@@ -8,7 +8,6 @@ import pytest
 
 import distopt
 from distopt.analysis.goal import Goal
-from distopt.analysis.tuning.audit import audit
 from distopt.analysis.tuning.contest import rank_searches
 from distopt.analysis.tuning.tuned import Tuned
 from distopt.cli import main
@@ -102,16 +101,16 @@ def test_advice_recommends_a_rate_that_lasts_the_budget(tmp_path, capsys):
 
 @pytest.mark.parametrize(
     ("goal", "value", "kind", "is_objection"),
-    [(TIME, math.inf, "unstable", True), (TIME, 5.0, "relapse", False), (FINAL, 0.9, "relapse", False)],
+    [(TIME, math.inf, "unstable", True), (TIME, 5.0, "unhealthy", False), (FINAL, 0.9, "unhealthy", False)],
 )
 def test_the_audit_names_unstable_final_runs(goal, value, kind, is_objection):
     finals = (score(5.0), score(5.0), score(value, unstable=True, folder="tuning/agn-7"))
     searches = [search("agn", 5.0)._replace(final=finals)]
-    (finding,) = [finding for finding in audit(searches, goal, {"agn": 1}) if "unstable" in finding.words]
+    standings = rank_searches(searches, goal)
+    (finding,) = standings.findings
     assert finding.kind == kind
-    assert "1 of 3 final runs" in finding.words
-    assert "(agn-7)" in finding.words
-    assert rank_searches(searches, goal, [finding]).objections == [finding] * is_objection
+    assert finding.words.startswith("1 of 3 runs became unstable")
+    assert standings.objections == [finding] * is_objection
 
 
 def test_scores_of_the_former_format_are_read():

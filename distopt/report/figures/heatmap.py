@@ -27,12 +27,13 @@ def efficiency_figure(configurations: Sequence[Configuration], matrix: Array, me
     """Draw TE(row, column), an array of shape (m, m): above 1 the row is ahead of the column on average over time.
 
     Colours are symmetric in log TE, so that TE and 1 / TE are equally strong; the scale spans at least 0.95 to 1.05.
-    Where labels take several lines, columns have the numbers of the rows. Each workload has a panel, in which
-    its own configurations meet. None if no pair has a value.
+    Where labels take several lines, columns have the numbers of the rows. Each workload with rivals has a panel, in
+    which its own configurations meet. None if no pair has a value.
     """
     if np.isnan(matrix[~np.eye(len(matrix), dtype=bool)]).all() and not current().draws_empty:
         return None
     workloads = split_by_workload(configurations)
+    workloads = {title: members for title, members in workloads.items() if len(members) > 1} or workloads
     columns = 2 if len(workloads) > 1 and wide(PAGE) >= 2 * COLUMN else 1
     rows = -(-len(workloads) // columns)
     ticks = [_label_pairs(members, int(6 * wide(PAGE) / columns)) for members in workloads.values()]

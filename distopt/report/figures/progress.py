@@ -62,7 +62,7 @@ def format_x_axis(axes: Axes, x: Axis, runs: Sequence[Run], entry: float = 0.0) 
         label_logarithmic(axes.xaxis)
     else:
         axes.set_xlim(left=0)
-        axes.xaxis.set_major_locator(MaxNLocator(5))
+        axes.xaxis.set_major_locator(MaxNLocator(6, steps=[1, 2, 5, 10]))
     format_cost_ticks(axes.xaxis, x)
 
 

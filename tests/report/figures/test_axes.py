@@ -6,8 +6,10 @@ from matplotlib.figure import Figure
 
 import distopt
 from distopt.report.figures import plots
+from distopt.report.figures.progress import x_label
 from distopt.report.figures.ticks import label_logarithmic
 from distopt.runs.results import load
+from scripts.tools import folders
 from tests.report.comparison.curves import write_run
 from tests.report.figures.labels import read_labels, require_three_labels
 
@@ -74,3 +76,20 @@ def test_a_run_with_a_budget_in_rounds_is_drawn_over_them(tmp_path, monkeypatch)
     monkeypatch.setattr(plots, "save", lambda figure, folder, name: [saved.setdefault(name, figure)])
     plots.plot_run(load(write_run(tmp_path, "agn", stop={"updates": 30})), tmp_path)
     assert saved["loss_accuracy"].axes[0].get_xlabel() == "updates of the center"
+
+
+@pytest.mark.parametrize(("staleness", "label"), [(0, "rounds"), (1, "updates of the center")])
+def test_updates_that_join_fresh_commits_are_rounds(tmp_path, staleness, label):
+    commits = folders.commits()
+    commits = commits.assign(update=(commits["update"] + 3) // 4, staleness=staleness)
+    assert x_label("updates", [load(folders.write(tmp_path / "run", commit_rows=commits))]) == label
+
+
+@pytest.mark.slow
+def test_a_workload_without_rivals_gets_no_panel_where_they_are_compared(tmp_path):
+    for optimizer, workers in (("adag", 2), ("adag", 4), ("agn", 4), ("adag", 8), ("agn", 8)):
+        write_run(tmp_path, optimizer, workers=workers)
+    overview, pairs = distopt.plot(tmp_path, names=["overview", "temporal_efficiency"]).values()
+    for figure in (overview, pairs):
+        assert {axes.get_title("left") for axes in figure.axes} - {""} == {"4 workers", "8 workers"}
+    assert "2 of 3 workloads" in overview.get_supxlabel()

@@ -10,7 +10,7 @@ from playwright.sync_api import expect
 import distopt
 from distopt.report.comparison.compare import compare_runs
 from distopt.report.figures.style import color
-from distopt.runs.results import load_all
+from distopt.runs.results import load, load_all
 from scripts.tools import folders
 from scripts.tools.browser import NAMES, executable, launched, show
 from tests.marks import slow
@@ -93,6 +93,28 @@ def test_a_metric_that_vanishes_is_logarithmic_down_to_its_last_value_above_0(br
     assert axis["range"] == pytest.approx([np.log10(0.5**56 / 1.15), np.log10(1.15)])
 
 
+@pytest.mark.slow
+def test_the_curves_begin_on_the_second_screen(page):
+    assert page.evaluate("document.querySelector('#chart').getBoundingClientRect().top + scrollY") < 2 * 900
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("times", "losses"), [((2.1, 9), (2.5, 8.5)), ((0.6, 23), (0.4, 26)), ((1.1, 9.9), (1e-6, 2))])
+def test_logarithmic_axes_have_three_labels(browser, tmp_path, times, losses):
+    rows = folders.evals().assign(time_s=np.geomspace(*times, 100), loss=np.geomspace(*losses, 100)[::-1])
+    runs = [load(folders.write(tmp_path / str(n), settings=folders.config(workers=n), eval_rows=rows)) for n in (2, 32)]
+    shown, _ = show(browser, write_page(compare_runs(runs), [], tmp_path))
+    shown.locator("#metric").select_option("validation loss")
+    shown.locator("#logarithmic").check()
+    shown.wait_for_function("document.querySelector('#chart').layout.yaxis.type === 'log'")
+    counts = [shown.locator(f"#chart .{axis}tick").count() for axis in "xy"]
+    trend_scale = shown.evaluate("document.querySelector('#trend').layout.xaxis.type")
+    shown.close()
+    assert min(counts) >= 3, counts
+    assert trend_scale == "linear", "it has two values"
+
+
+@pytest.mark.slow
 def test_the_page_opens_with_the_axes_of_the_overview(browser, tmp_path):
     runs = folders.sweep(tmp_path / "runs", ("agn", "adag"))
     exploding = folders.evals().assign(loss=np.geomspace(2.3, 1e6, 100))

@@ -9,6 +9,7 @@ from matplotlib.axes import Axes
 from matplotlib.ticker import EngFormatter, MaxNLocator
 
 from distopt.analysis.comparison.grouping import Group
+from distopt.analysis.goal import Goal
 from distopt.metrics.convergence import Curve
 from distopt.report.figures.options import current
 from distopt.report.figures.style import name_axis
@@ -31,10 +32,14 @@ POINTS = 500  # of a curve of such a quantity; with more updates, a point is the
 def choose_x(group: Group) -> Axis:
     """Return the axis of a group's curves: the cost that ranks it, or for final values that of its budget."""
     if group.tuning:
-        is_ranked_by_cost = group.tuning.goal.target is not None or group.tuning.goal.within is not None
-    else:
-        is_ranked_by_cost = not group.question.asks_final
-    return group.axis if is_ranked_by_cost or group.axis != TIME else choose_budget_axis(group.runs)
+        return choose_tuned_x(group.tuning.goal, group.runs)
+    return choose_budget_axis(group.runs) if group.question.asks_final else group.axis
+
+
+def choose_tuned_x(goal: Goal, runs: Sequence[Run]) -> Axis:
+    """Do likewise for the final runs of a tuning."""
+    asks_final = goal.target is None and goal.within is None and goal.axis == TIME
+    return choose_budget_axis(runs) if asks_final else goal.axis
 
 
 def choose_budget_axis(runs: Sequence[Run]) -> Axis:

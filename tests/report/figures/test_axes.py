@@ -6,12 +6,13 @@ from matplotlib.figure import Figure
 
 import distopt
 from distopt.report.figures import plots
-from distopt.report.figures.progress import x_label
+from distopt.report.figures.progress import choose_tuned_x, x_label
 from distopt.report.figures.ticks import label_logarithmic
 from distopt.runs.results import load
 from scripts.tools import folders
 from tests.report.comparison.curves import write_run
 from tests.report.figures.labels import read_labels, require_three_labels
+from tests.search.tuning.made_up import FINAL, TIME
 
 
 def make_logarithmic(marks=()):
@@ -69,6 +70,12 @@ def test_final_values_after_a_budget_in_rounds_are_drawn_over_rounds(tmp_path, s
         write_run(tmp_path, optimizer, stop=stop, **question)
     overview, curves = distopt.plot(tmp_path, names=["overview", name]).values()
     assert overview.axes[0].get_xlabel() == curves.axes[0].get_xlabel()
+
+
+def test_so_are_those_of_a_tuning(tmp_path):
+    runs = [load(write_run(tmp_path, "agn", stop={"updates": 30}))]
+    goals = FINAL, FINAL._replace(within=1.0), TIME._replace(within=None), TIME._replace(axis="bytes")
+    assert [choose_tuned_x(goal, runs) for goal in goals] == ["updates", "time", "time", "bytes"]
 
 
 def test_a_run_with_a_budget_in_rounds_is_drawn_over_them(tmp_path, monkeypatch):

@@ -9,7 +9,7 @@ import yaml
 from scripts.tools.store import Planned
 
 ROOT = Path(__file__).parents[2]
-CONFIG_DIR = "reproductions"  # relative, as are the paths in its files: commands run in `ROOT`
+CONFIG_DIR = "scripts/reproduce/conf"  # relative, as are the paths in its files: commands run in `ROOT`
 #: the experiment files, in the order of the page and of the runs
 NAMES = ("relaysgd", "powersgd", "fedavg_decay", "fedavg_rounds", "centered_clipping", "diloco", "async_momentum")
 MARK = "# @published"

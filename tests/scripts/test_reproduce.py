@@ -6,7 +6,7 @@ import pytest
 
 from scripts.reproduce.measuring import make_runs
 from scripts.reproduce.page import PAGE, render_page
-from scripts.reproduce.published import NAMES, PLAN, REPRODUCTIONS, ROOT, Cell, Result
+from scripts.reproduce.published import CONFIG_DIR, NAMES, PLAN, REPRODUCTIONS, ROOT, Cell, Result
 from scripts.reproduce.verdicts import (
     MISSED,
     REPRODUCED,
@@ -27,7 +27,7 @@ def in_the_repository(monkeypatch):
 
 
 def test_every_experiment_file_is_planned_and_says_how_to_read_each_result():
-    files = {path.stem for path in (ROOT / "reproductions" / "experiment").iterdir()}
+    files = {path.stem for path in (ROOT / CONFIG_DIR / "experiment").iterdir()}
     assert files == {*NAMES, "long_training", "fedavg_synthetic"}
     for reproduction in REPRODUCTIONS.values():
         for result in (result for cell in reproduction.cells for result in cell.results):

@@ -1,6 +1,6 @@
 # @package _global_
 # rounds of FedAvg to 97 % on MNIST, as in an independent replication of McMahan et al. 2017
-#   distopt run --config-dir reproductions experiment=fedavg_rounds
+#   distopt run --config-dir scripts/reproduce/conf experiment=fedavg_rounds
 # @published
 # title: Rounds of FedAvg on MNIST
 # source: >-

@@ -1,6 +1,6 @@
 # @package _global_
 # how much PowerSGD compresses ResNet-18; the shapes decide it, so nothing needs to be trained or downloaded
-#   distopt predict --config-dir reproductions experiment=powersgd compression.rank=2
+#   distopt predict --config-dir scripts/reproduce/conf experiment=powersgd compression.rank=2
 # @published
 # title: Compression of ResNet-18 by PowerSGD
 # source: >-

@@ -1,3 +1,3 @@
 # PyTorch's multilayer perceptron
-name: ./reproductions/networks.py:build_mlp
+name: ./scripts/reproduce/conf/networks.py:build_mlp
 sizes: [784, 10]  # of inputs, hidden layers and outputs

@@ -1,6 +1,6 @@
 # @package _global_
 # FedAvg on Synthetic(0.5, 0.5), the baseline of the pFedMe paper
-#   distopt run --config-dir reproductions experiment=fedavg_synthetic
+#   distopt run --config-dir scripts/reproduce/conf experiment=fedavg_synthetic
 # The generator and the learning rate are those of github.com/CharlieDinh/pFedMe at caf24b1 (C. T. Dinh et al.,
 # "Personalized Federated Learning with Moreau Envelopes", 2020), which has no results for these data.
 defaults:
@@ -24,7 +24,7 @@ local:
 model:
   sizes: [60, 10]
 dataset:
-  factory: ./reproductions/synthetic.py:make_data
+  factory: ./scripts/reproduce/conf/synthetic.py:make_data
   key: client
   partition: key
 evaluate:

@@ -1,6 +1,6 @@
 # @package _global_
 # DiLoCo with outer SGD on a mixture of Gaussians, as in the notebook of Liu et al. 2024
-#   distopt run --config-dir reproductions experiment=diloco
+#   distopt run --config-dir scripts/reproduce/conf experiment=diloco
 # @published
 # title: DiLoCo on a mixture of Gaussians
 # source: >-
@@ -46,7 +46,7 @@ local:
 model:
   sizes: [512, 65000, 4]
 dataset:
-  factory: ./reproductions/mixture.py:make_data
+  factory: ./scripts/reproduce/conf/mixture.py:make_data
 evaluate:
   every: 5
   samples: 100

@@ -1,5 +1,5 @@
 # cosine decay, but the first step of each window has the full learning rate
-name: ./reproductions/mixture.py:build_schedule
+name: ./scripts/reproduce/conf/mixture.py:build_schedule
 clock: null
 length: null
 window: ${optimizer.window}

@@ -1,6 +1,6 @@
 # @package _global_
 # centered clipping of worker momentum against five attackers, as in Karimireddy et al. 2022
-#   distopt run --config-dir reproductions experiment=centered_clipping
+#   distopt run --config-dir scripts/reproduce/conf experiment=centered_clipping
 # @published
 # title: Centered clipping under attack
 # source: >-

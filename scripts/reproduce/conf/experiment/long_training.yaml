@@ -1,6 +1,6 @@
 # @package _global_
 # a character model below its critical batch size, on a network where an exchange takes 30 steps
-#   distopt run --config-dir reproductions experiment=long_training
+#   distopt run --config-dir scripts/reproduce/conf experiment=long_training
 # `python -m scripts.reproduce.long_training` tunes four methods on it.
 defaults:
   - override /optimizer: diloco

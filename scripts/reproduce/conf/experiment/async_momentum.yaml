@@ -1,6 +1,6 @@
 # @package _global_
 # asynchronous local SGD with outer momentum on unequal workers, as in the notebook of Liu et al. 2024
-#   distopt run --config-dir reproductions experiment=async_momentum
+#   distopt run --config-dir scripts/reproduce/conf experiment=async_momentum
 # @published
 # title: Asynchronous local SGD with outer momentum
 # source: >-
@@ -54,12 +54,12 @@ schedule:
 model:
   sizes: [512, 65000, 4]
 dataset:
-  factory: ./reproductions/mixture.py:make_data
+  factory: ./scripts/reproduce/conf/mixture.py:make_data
 cluster:
   step:
     seconds: 0.01
     law: trace
-    trace: ./reproductions/step_times.csv.gz  # 2,000 equal steps of each worker
+    trace: ./scripts/reproduce/conf/step_times.csv.gz  # 2,000 equal steps of each worker
 evaluate:
   every: 40
   samples: 100

@@ -1,6 +1,6 @@
 # @package _global_
 # FedAvg with 1/t decay on non-IID MNIST, as in Li et al. 2020
-#   distopt run --config-dir reproductions experiment=fedavg_decay
+#   distopt run --config-dir scripts/reproduce/conf experiment=fedavg_decay
 # @published
 # title: FedAvg with a decaying learning rate
 # source: >-

@@ -1,6 +1,6 @@
 # @package _global_
 # decentralized methods on 32 quadratics with different optima, as in the RelaySGD paper
-#   distopt run --config-dir reproductions experiment=relaysgd optimizer=d2 local.learning_rate=0.390625
+#   distopt run --config-dir scripts/reproduce/conf experiment=relaysgd optimizer=d2 local.learning_rate=0.390625
 # @published
 # title: Decentralized methods on quadratics
 # source: >-
@@ -60,7 +60,7 @@ batch_size: 1
 epochs: null
 steps: 400
 dataset:
-  factory: ./reproductions/quadratics.py:make_data
+  factory: ./scripts/reproduce/conf/quadratics.py:make_data
   arguments: {heterogeneity: 0.1}
   kind: arrays
   partition: contiguous

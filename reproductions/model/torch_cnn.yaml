@@ -1,2 +1,0 @@
-# PyTorch's CNN for MNIST
-name: ./reproductions/networks.py:build_cnn

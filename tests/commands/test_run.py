@@ -95,3 +95,11 @@ def test_the_settings_in_the_help_make_a_valid_run(capsys):
     overrides = re.findall(r"^  ([a-z_.]+=\S+)  ", capsys.readouterr().out, re.MULTILINE)
     assert 12 <= len(overrides) <= 15
     assert validate(compose(overrides))["optimizer"]["window"] == 20
+
+
+@pytest.mark.parametrize("key", ["name", "output"])
+def test_a_place_that_cannot_be_resolved_is_refused_by_its_key(key, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    assert cli.main(["run", "launcher=sim", f"{key}=${{nope}}"]) == 1
+    assert f"{key}: cannot be resolved" in capsys.readouterr().err
+    assert not list(tmp_path.rglob("run.json"))

@@ -62,6 +62,7 @@ def test_any_value_of_any_key(key: str, value: Any) -> None:
 
 @example(word="a\nb\nw\nk=1")
 @example(word="name=${a}")
+@example(word="output=${a}")
 @given(word=st.builds("{}={}".format, st.sampled_from(KEYS), WORDS) | WORDS)
 def test_any_word_on_the_command_line(word: str) -> None:
     runs = read_or_refuse(lambda: combine([word]), given=word)

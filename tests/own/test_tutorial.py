@@ -27,7 +27,7 @@ TIME = "time_to_target_s"
 @pytest.mark.figures
 def test_it_ends_with_a_table_a_figure_and_a_report_that_agree(capsys):
     write_sources(PAGE)
-    run, tune, plot, _ = commands(PAGE)  # the last is tested with the benchmark
+    run, tune, plot = commands(PAGE)
     assert main(run) == 0
     shown, printed = (
         re.search(r"validation .* accuracy (\S+)", text)[1] for text in (read(PAGE), capsys.readouterr().out)

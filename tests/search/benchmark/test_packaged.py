@@ -166,14 +166,10 @@ def test_the_cost_of_a_workload_follows_from_its_own_baselines(tmp_path, monkeyp
 
 
 @pytest.mark.slow
-def test_the_tutorials_method_is_admitted_and_its_baselines_are_those_shown(command, tmp_path, monkeypatch):
+def test_the_tutorials_method_is_admitted_to_a_first_look(command, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     manual.write_sources(TUTORIAL)
-    arguments = manual.commands(TUTORIAL)[-1]
-    printed = command(*(argument for argument in arguments if not argument.startswith("optimizer")))[1]
-    rows = [line.split() for line in printed.splitlines()]
-    shown = [line.split() for line in manual.blocks(TUTORIAL, "text")[-1].splitlines()[2:]]
-    assert [row[0] for row in shown if row not in rows] == ["damped"]
+    (arguments,) = [words for words in manual.commands(manual.DOCS / "reference/benchmark.md") if "searches=1" in words]
     code, printed, errors = command(*arguments, *locate_data("mnist").to_args(), "--cost")
     assert (code, printed[:15]) == (0, "cost: 1 search,"), errors
 

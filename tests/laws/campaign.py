@@ -75,17 +75,18 @@ def describe_violations(records):
     ]
 
 
-def try_optimizer(name, label, *, launcher="sim", count=1):
+def try_optimizer(name, label, *, launcher="sim", count=1, only=None):
     """Yield the records of a draw and of its variations. They have the cheap laws, and one costly law."""
     strategy = configurations([name], launcher)
     for number in range(count):
         drawn = draw_one(strategy, f"{label} {number}")
-        record = judge(drawn, ON_RAY if drawn.is_real else [*CHEAP, choose(drawn, COSTLY)])
+        names = ON_RAY if drawn.is_real else [*CHEAP, choose(drawn, COSTLY)]
+        record = judge(drawn, [name for name in names if only is None or name in only])
         yield record | {"seed": label, "variation": number}
         strategy = variations(record["drawn"])
 
 
-def run_batch(batch, log):
+def run_batch(batch, log, only):
     """Add the records of the optimizers that a batch still lacks. Every seventh one has real workers, in threads."""
     done = {record["seed"] for record in read_log(log)}
     for place, name in enumerate(choices("optimizer")):
@@ -93,7 +94,7 @@ def run_batch(batch, log):
             continue
         launcher, count = ("sim", 5) if (place + batch) % 7 else ("ray", 1)
         with threads.in_place_of_ray() if launcher == "ray" else nullcontext(), redirect_stderr(io.StringIO()):
-            records = list(try_optimizer(name, label, launcher=launcher, count=count))
+            records = list(try_optimizer(name, label, launcher=launcher, count=count, only=only))
             violations = describe_violations(records)
         with log.open("a") as file:
             file.writelines(f"{json.dumps(record)}\n" for record in records)
@@ -111,11 +112,12 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("log", type=lambda name: Path(name).absolute(), help="JSON lines; what it has is not repeated")
     parser.add_argument("batches", type=int, nargs="*", help="their seeds")
+    parser.add_argument("--only", nargs="+", choices=LAWS, help="these laws; default: all")
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, chdir(folder):
         write_inputs()
         for batch in arguments.batches:
-            run_batch(batch, arguments.log)
+            run_batch(batch, arguments.log, arguments.only)
     records = read_log(arguments.log)
     checks = Counter(law for record in records for law, verdict in record["laws"].items() if verdict)
     refused = sum(len(record["refusals"]) for record in records)

@@ -3,19 +3,25 @@
 import json
 import random
 import re
+import signal
 from pathlib import Path
+from unittest import mock
 
 import numpy as np
 import pandas as pd
 
 import distopt
+from distopt.config import compose
 from distopt.errors import ConfigError
+from distopt.launchers.inprocess.loop import TrainingLoop
 from distopt.models.norms import BATCHED
 from distopt.rules.windows import Judged
+from distopt.runner import run as runner
 from distopt.runs import checkpoints
 from distopt.runs.early_finishers import USED
+from distopt.runs.stops import Cause
 from distopt.schema import Affects, affects
-from distopt.settings import flat
+from distopt.settings import flat, shown
 from distopt.training.building import build
 from distopt.training.checks.support import CONFLICTS, EXCLUDED, REFUSED
 from scripts.references.support import LIMITS
@@ -36,6 +42,10 @@ IDLE = {
     " launcher.servers launcher.exchange",
     "the default already chooses by the shards, and equal shards have equal weights": "clients.weighting",
     "it only orders a sum": "micro_batch_size",
+}
+#: by reason, the starts of warnings whose remedy only the user can decide on
+OPEN_CHOICES = {
+    "going on without a worker changes the method": "updates waited for failed workers",
 }
 #: settings with which a feature is at work and changes no equation
 NEUTRAL = (
@@ -142,9 +152,15 @@ def check_totals(drawn, run):
 
 
 def check_budget(drawn, run):
-    """No limit is exceeded by over a round. A run that is done has used its budget, or says that it has not."""
+    """No limit is exceeded by over a round. A run uses its budget, unless the user gave each worker its own."""
     config, stop = run.config, run.config["stop"]
     assert run.summary.get("updates", 0) <= (stop["updates"] or np.inf)
+    if run.stop and run.stop.cause is Cause.UPDATES:
+        assert run.summary["updates"] == stop["updates"], "it ended before stop.updates"
+        return True
+    if run.stop and run.stop.cause is Cause.SECONDS and not run.info["stall"]:
+        assert run.summary["time_s"] >= stop["seconds"], "it ended before stop.seconds"
+        return True
     if run.status != "done":
         return False
     asked = config["steps"] * config["batch_size"] * run.info["clients"] if config["steps"] else config["epochs"] * 120
@@ -155,7 +171,8 @@ def check_budget(drawn, run):
     one_step = run.info["clients"] * config["batch_size"]  # each worker's share is rounded to whole steps
     one_round = run.info["clients"] * run.commits["samples"].max()
     least = USED * asked - (one_round if local_epochs else one_step)  # sampled clients have unequal epochs
-    is_told = any("has used only" in warning for warning in run.info["warnings"])
+    is_chosen = "budget=per_worker" in drawn.spell()
+    is_told = is_chosen and any("has used only" in warning for warning in run.info["warnings"])
     used = run.summary["samples"]
     assert (0 if is_told else least) <= used <= asked + one_round + one_step, f"{used} samples of {asked}"
     return True
@@ -208,6 +225,45 @@ def check_resume(drawn, run):
         (saved.folder / name).unlink(missing_ok=True)
     assert not (differences := measure_differences(run, distopt.run(resume=saved.folder))), f"resumed: {differences}"
     return True
+
+
+def check_signal(drawn, run):
+    """After a stop signal, the same command repeats no commit, and ends with the bits of an undisturbed run."""
+    if not run.finished or run.summary["updates"] < 3:
+        return False
+    moment = run.summary["updates"] // choose(drawn, [2, 3, 5])
+    take_update = TrainingLoop._take_update
+
+    def signal_and_take_update(loop, *given):
+        if loop._engine.version >= moment and not loop._interrupted():
+            signal.raise_signal(signal.SIGTERM)
+        return take_update(loop, *given)
+
+    words = drawn.spell("output=results/signalled")
+    with mock.patch.object(TrainingLoop, "_take_update", signal_and_take_update):
+        stopped = runner.run(compose(words), signals=True)
+    if stopped.finished:  # it was not yet in a state that can be saved
+        assert not (differences := measure_differences(run, stopped)), f"not stopped: {differences}"
+        return False
+    assert stopped.status == "interrupted", stopped.info["reason"]
+    resumed = distopt.run(words)
+    assert resumed.folder == stopped.folder, "it began anew"
+    assert [entry["lost_commits"] for entry in resumed.info["resumed"]] == [0], "it repeated commits"
+    differences = measure_differences(run, resumed, ["commits", "events"])
+    assert not differences, f"resumed: {differences}"
+    return True
+
+
+def check_warnings(drawn, run):
+    """No warning advises another value for a default, unless it names a setting of the user as its cause."""
+    chosen = {read_key(word) for word in drawn.spell()} - {"launcher", "optimizer", "workers", "seed"}
+    defaults = {key: shown(value) for key, value in flat(run.config).items() if key not in chosen}
+    for warning in run.info["warnings"]:
+        settings = re.findall(r"([\w.]+)=([^\s,;:]+)", warning)
+        advised = {key for key, value in settings if defaults.get(key, value) != value}
+        has_cause = any(key in chosen for key, _ in settings)
+        assert has_cause or not advised or warning.startswith(tuple(OPEN_CHOICES.values())), warning
+    return bool(run.info["warnings"])
 
 
 def check_engines(drawn, run):
@@ -273,6 +329,6 @@ def check_replay(drawn, run):
 
 
 LAWS = {name.removeprefix("check_"): law for name, law in dict(globals()).items() if name.startswith("check_")}
-ON_RAY = ("totals", "budget", "model", "replay")
-CHEAP = ("totals", "budget", "prediction", "model", "seed", "resume")
+ON_RAY = ("totals", "budget", "warnings", "model", "replay")
+CHEAP = ("totals", "budget", "prediction", "model", "seed", "resume", "signal", "warnings")
 COSTLY = ("engines", "engines", "effect", "neutral", "replay")  # these compile other programs

@@ -16,7 +16,6 @@ if TYPE_CHECKING:
 
     from distopt.analysis.comparison.compare import Comparison
     from distopt.analysis.tuning.result import TuningResult
-    from distopt.search.study.carry_out import Result
     from distopt.search.study.plan import Study
 
 TRAINS = True
@@ -116,17 +115,11 @@ def report_tuning(overrides: Sequence[str], config_dir: str | None, console: "Co
 
 
 def report_study(study: "Study", console: "Console", *, any_code: bool = False) -> "TuningResult":
-    """Carry out a study. Update its page after each workload, and write the table and the report at the end."""
-    from distopt.report.study import write_study
+    """Carry out a study, and write its tables, figures and report."""
     from distopt.report.summary import write_summary
-    from distopt.search.study.summary import summarize_result
-    from distopt.search.tune import collect_study, run_study
+    from distopt.search.tune import run_study
 
-    def update_page(results: "Sequence[Result]") -> None:
-        planned = study.asked.workloads.keys() - study.asked.unreported
-        write_study(study.output, study.asked.question, list(map(summarize_result, results)), len(planned))
-
-    result = collect_study(study, run_study(study, console, update_page, any_code=any_code))
+    result = run_study(study, console, any_code=any_code)
     write_summary(result)
     return result
 

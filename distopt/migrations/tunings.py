@@ -1,6 +1,5 @@
 """The records and journals of tunings, and the files of studies, as earlier releases wrote them."""
 
-import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -50,11 +49,3 @@ def upgrade_journal_labels(texts: Sequence[str], stored: Sequence[Mapping[str, A
 def upgrade_finished_workload(stored: Mapping[str, Any]) -> dict[str, Any]:
     """Return a file below a study's `searches/` in today's format."""
     return {**stored, "remarks": upgrade_findings(stored.get("remarks", ()))}
-
-
-def upgrade_study_row(stored: Mapping[Any, Any]) -> dict[str, Any]:
-    """Return a row of a study's `workloads.csv` in today's format. That of format 1 has no conditions."""
-    lacking = {"fixed": "", "model": None, "inequality": None}
-    if "label" not in stored:
-        return {**lacking, **stored, "label": json.dumps(parse_label(stored["optimizer"]))}
-    return dict(stored)

@@ -6,7 +6,7 @@ from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.comparison.sources import gather
 from distopt.analysis.tuning import study_files
 from distopt.analysis.tuning.result import TuningResult
-from distopt.report import page
+from distopt.report import page, views
 from distopt.report.answer.paper import save_answer
 from distopt.report.comparison.compare import compare_runs
 from distopt.report.figures import plots
@@ -20,24 +20,31 @@ TABLE = GeneratedFile("table.csv", r"optimizer,[^\n]*,chosen_by,typical_worse_by
 
 
 def summary_files(tuning: TuningResult) -> dict[str, Path]:
-    """Return where the table, the main figure or a study's page, and the report are."""
-    if tuning.names:
-        overview = {"study": study_files.PAGE.find(tuning.folder)}
-    else:
+    """Return where the table, the main figure and the report are. A study has its figures in the report."""
+    files = {"table": TABLE.find(tuning.folder)}
+    if not tuning.names:
         first, *_ = tuned_figures(Group((), {}, tuning=tuning))
-        overview = {"figure": tuning.folder / "plots" / f"{first}.png"}
-    return {"table": TABLE.find(tuning.folder), **overview, "report": page.REPORT.find(tuning.folder)}
+        files["figure"] = tuning.folder / "plots" / f"{first}.png"
+    return files | {"report": page.REPORT.find(tuning.folder)}
 
 
 def write_summary(tuning: TuningResult) -> None:
-    """Write them; raises OSError or ResultsError."""
-    files, found = summary_files(tuning), gather([tuning], read=lambda run: run.sent)
-    TABLE.write(tuning.folder, render(tuning.table, "csv").encode())
+    """Write them, and the views of a study; raises OSError or ResultsError."""
+    folder, found = tuning.folder, gather([tuning], read=lambda run: run.sent)
+    TABLE.write(folder, render(tuning.table, "csv").encode())
     comparison = compare_runs(found)
+    if tuning.names:
+        views.write_tables(tuning, comparison)
     with optional("no table for a paper"):
-        save_answer(comparison, tuning.folder)
-    if "figure" in files:
-        with optional("no figures"), showing(comparison.groups):
-            plots.write(tuned_figures(comparison.groups[0]), files["figure"].parent)
+        save_answer(comparison, folder)
+    with optional("no figures"), showing(comparison.groups):
+        if tuning.names:
+            plots.write(views.plan_figures(tuning, comparison), folder)
+        else:
+            plots.write(tuned_figures(comparison.groups[0]), folder / "plots")
     with optional("no report"):
-        page.REPORT.write(tuning.folder, page.render(comparison, found.problems, tuning.folder).encode())
+        report = page.render(comparison, found.problems, folder).encode()
+        page.REPORT.write(folder, report)
+        if tuning.names:
+            study_files.PAGE.write(folder, report)
+            study_files.MARKDOWN.write(folder, page.render_markdown(comparison).encode())

@@ -1,12 +1,13 @@
 """A tuning from its overrides to its records. Each point of a curve is a workload, as those of a study are."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 from rich.console import Console
 
 from distopt import plugins
 from distopt.analysis.tuning.result import TuningResult, sort_records
+from distopt.analysis.tuning.stored_study import write_study
 from distopt.config import request
 from distopt.config.identity import contents
 from distopt.errors import ConfigError
@@ -25,6 +26,7 @@ from distopt.search.study.carry_out import (
 )
 from distopt.search.study.plan import Study, plan
 from distopt.search.study.shared_searches import share_searches
+from distopt.search.study.summary import collect_study
 from distopt.search.tuning import settings
 from distopt.search.tuning.contenders import build_contenders
 from distopt.search.tuning.workload import Entrants, Workload, build_workload
@@ -63,25 +65,15 @@ def plan_study(name: str, arguments: Sequence[str], config_dir: str | None) -> S
 
 
 @plugins.frozen()
-def run_study(
-    study: Study, console: Console, on_result: Callable[[list[Result]], object], *, any_code: bool = False
-) -> list[Result]:
-    """Tune on every workload of a study, and return the reported ones, which `on_result` gets too; see `carry_out`."""
-    reported: list[Result] = []
+def run_study(study: Study, console: Console, *, any_code: bool = False) -> TuningResult:
+    """Tune on every workload of a study, and store its result after each; see `carry_out`."""
 
-    def report(results: Sequence[Result]) -> None:
-        reported[:] = [result for result in results if result.workload.name not in study.asked.unreported]
-        if reported:
-            on_result(list(reported))
+    def store(results: Sequence[Result]) -> None:
+        so_far = collect_study(study, results)
+        if so_far.records:
+            write_study(so_far)
 
-    carry_out(plan_agenda(study), console, report, any_code=any_code)
-    return reported
-
-
-def collect_study(study: Study, results: Sequence[Result]) -> TuningResult:
-    """Return the results of a study as those of one tuning, whose workloads have names."""
-    records, names = [result.record for result in results], tuple(result.workload.name for result in results)
-    return TuningResult(study.output, records, results[0].workload.settings._asdict(), names)
+    return collect_study(study, carry_out(plan_agenda(study), console, store, any_code=any_code))
 
 
 def _list_agenda(workloads: Sequence[Workload]) -> Agenda:

@@ -17,7 +17,6 @@ from distopt.analysis.tuning import record
 from distopt.cli import main
 from distopt.report.labels import Names, choose_names
 from distopt.schema.overrides import Overrides
-from distopt.search.study import advice
 from scripts.tools import folders
 
 VALUES = ["a b", "a, b", "f (x)", "a=b", "x local=sgd", "[1, 2] (yours)"]
@@ -68,7 +67,7 @@ def test_a_typed_file_may_have_its_folder():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("has_record", [True, False])
-def test_a_study_stores_the_fields_in_record_journal_and_table(tmp_path, monkeypatch, has_record):
+def test_a_study_stores_the_fields_in_result_record_and_journal(tmp_path, monkeypatch, has_record):
     value = "a local=b, (c)"
     monkeypatch.chdir(tmp_path)
     (tmp_path / "mine.py").write_text(
@@ -81,8 +80,9 @@ def test_a_study_stores_the_fields_in_record_journal_and_table(tmp_path, monkeyp
     assert {type(name) for name in result.optimizers} == {str}
     if not has_record:
         (tmp_path / "out" / "digits" / record.NAME).unlink()
-    (tuning,) = gather(["out"]).tunings
-    for label in (*tuning.contenders, *advice.read(tmp_path / "out").labels.values()):
+    for folder in ("out", "out/digits"):
+        (tuning,) = gather([folder]).tunings
+        (label,) = tuning.contenders
         assert (label.optimizer, label.settings) == ("mine", {"optimizer.note": f"'{value}'"})
 
 

@@ -5,8 +5,8 @@ import pytest
 
 from distopt.analysis.benchmark.speedups import Choice, _name_standings
 from distopt.analysis.evidence import Times
-from distopt.analysis.study.clusters import rank_cluster
 from distopt.analysis.tuning.contest import rank_searches
+from distopt.analysis.tuning.pools import rank_pooled
 from tests.search.study.results import WAN, result
 from tests.search.tuning.made_up import TIME, search
 
@@ -19,9 +19,9 @@ def judge_searches(leader, rival):
     """Return the verdicts of a tuning or an advice, of a study's cluster, and of the benchmark's tables."""
     searches = [search("a", *leader), search("b", *rival)]
     studied = result("w", WAN, {"a": (1,), "b": (1,)})
-    studied.record.searches[:] = searches
+    studied.searches[:] = searches
     tabulated = _name_standings({"a": [Choice(list(leader), None)], "b": [Choice(list(rival), None)]})
-    ranked = rank_searches(searches, TIME), rank_cluster([studied])
+    ranked = rank_searches(searches, TIME), rank_pooled([studied])
     return {*(standings.find_place("b").gap.verdict for standings in ranked), tabulated["b"]}
 
 
@@ -64,7 +64,7 @@ def test_a_slower_run_or_a_miss_never_saves_a_rival_from_being_behind(seed):
 def test_a_cluster_is_judged_by_the_geometric_mean_of_its_workloads():
     def judge_cluster(*ratios):
         workloads = [result(f"w{i}", WAN, {"a": (10, 10), "b": (10 * ratio,) * 2}) for i, ratio in enumerate(ratios)]
-        return rank_cluster(workloads).find_place("b").gap.verdict
+        return rank_pooled(workloads).find_place("b").gap.verdict
 
     assert (judge_cluster(2.0, 0.8), judge_cluster(2.0, 0.7)) == ("behind", "level")
 

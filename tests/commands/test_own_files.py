@@ -31,7 +31,7 @@ clusters:
 COMMANDS = {
     "sweep": [f"{SWEEP} optimizer=dpsgd", "plot out", "report out", "report out --archive"],
     "tune": [f"tune launcher=sim {BOOTH} optimizer=agn,averaging optimizer.window=2 seeds=1 {SEARCH}", "plot out"],
-    "study": [f"tune study.yaml seeds=1 {SEARCH}", "advise --study out optimizer=agn"],
+    "study": [f"tune study.yaml seeds=1 {SEARCH}", "report out"],
     "advise": [f"advise {BOOTH} optimizer=averaging optimizer.window=2 compression=none target=9 {SEARCH}"],
     "benchmark": ["benchmark bowl.yaml output=out processes=1", "report out"],
 }

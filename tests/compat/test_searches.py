@@ -8,8 +8,11 @@ import pandas as pd
 import pytest
 
 import distopt
+from distopt.analysis.comparison.sources import gather
 from distopt.analysis.tuning import record
 from distopt.analysis.tuning.record import Record, workload_of
+from distopt.analysis.tuning.stored_study import read_study
+from distopt.analysis.tuning.tuned import Tuned
 from distopt.cli import main
 from distopt.config import compose, validate
 from distopt.migrations.labels import parse_label
@@ -73,15 +76,43 @@ def test_a_contender_that_is_added_to_an_old_tuning_joins_its_table_with_a_cavea
     assert "searching anew" in capsys.readouterr().err
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("stored", "told"),
-    [("0.2", "among 2 tuned optimizers"), ("0.10", "optimizer=agn optimizer.window=1")],
-    indirect=["stored"],
-)
-def test_a_study_still_gives_advice(stored, capsys, told):
-    assert main(["advise", "--study", "study", "optimizer=agn"]) == 0
-    assert told in capsys.readouterr().out
+@pytest.mark.parametrize("stored", ["0.11"], indirect=True)
+def test_a_study_without_runs_opens_with_the_values_and_findings_of_its_tables(stored):
+    was = pd.read_csv("study/workloads.csv").set_index(["workload", "optimizer"])
+    records = {record.title: record for tuning in gather(["study"]).whole().tunings for record in tuning.records}
+    assert records.keys() == {"booth_wan", "bytes", "final"}, "the unreported one stays hidden"
+    for name, column in {"booth_wan": "time_to_target_s", "bytes": "bytes_to_hold", "final": "final"}.items():
+        now = records[name].table.set_index("optimizer")
+        assert now[column].to_dict() == pytest.approx(was.loc[name, column].to_dict(), rel=1e-5)
+    assert (records["booth_wan"].cluster, records["booth_wan"].workers) == ("wan", 2)
+    assert records["final"].goal.measure == "train loss"
+    assert [finding[:2] for finding in records["final"].findings][1:] == [("rounds", "averaging"), ("averaged", None)]
+    assert records["final"].standings.places[0].name.settings == {"optimizer.window": "2"}
+
+
+@pytest.mark.parametrize("stored", ["0.11"], indirect=True)
+def test_a_workload_has_its_last_stage_unless_it_was_searched_again(stored):
+    def count_samples():
+        return read_study(stored / "study")[0].searches[0].samples
+
+    stages = [stored / "study" / "searches" / stage / "booth_wan.json" for stage in ("final", "transfer", "")]
+    for samples, path in enumerate(stages):
+        content = json.loads(path.read_text())
+        content["searches"][0][Tuned._fields.index("samples")] = samples
+        path.write_text(json.dumps(content))
+    for samples, path in enumerate(stages):
+        assert count_samples() == samples
+        path.write_text(json.dumps(json.loads(path.read_text()) | {"asked": str(samples)}))
+
+
+@pytest.mark.parametrize("stored", ["0.11"], indirect=True)
+def test_a_study_keeps_its_special_cases_and_says_if_its_findings_are_lost(stored):
+    rows = pd.read_csv("study/workloads.csv")
+    rows.assign(special_case="agn in 2 and downpour in 1 of 3 searches").to_csv("study/workloads.csv", index=False)
+    Path("study/findings.csv").unlink()
+    first, *_ = read_study(stored / "study")
+    assert first.special["averaging"] == {"agn": 2, "downpour": 1}
+    assert "findings.csv is missing" in first.standings.objections[0].words
 
 
 @pytest.mark.slow
@@ -99,15 +130,20 @@ def test_any_code_keeps_a_workload_that_0_11_finished(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("stored", ["0.10"], indirect=True)
-@pytest.mark.parametrize(
-    ("kind", "command"), [("tuning", TUNE), ("study", "tune study.yaml"), ("study", "advise --study study")]
-)
+@pytest.mark.parametrize(("kind", "command"), [("tuning", TUNE), ("study", "tune study.yaml")])
 def test_a_newer_format_is_refused_by_name_and_left_as_it_is(stored, capsys, kind, command):
     (stored / kind / f"{kind}.format.json").write_text('{"format": 99}')
     before = read_files(stored)
     assert main(command.split()) == 1
     assert "format=99 is a" in capsys.readouterr().err
     assert read_files(stored) == before
+
+
+@pytest.mark.parametrize("stored", ["0.11"], indirect=True)
+def test_a_study_of_a_newer_format_is_not_opened(stored, capsys):
+    (stored / "study" / "study.format.json").write_text('{"format": 99}')
+    assert main(["compare", "study"]) == 1
+    assert "format=99 is a" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

@@ -37,14 +37,13 @@ def test_means_and_paired_differences_of_accuracies(seeds, samples, chance):
 
 @pytest.mark.slow
 @SEEDS
-def test_medians_ratios_and_signs_of_times_on_a_grid(seeds):
+def test_medians_and_ratios_of_times_on_a_grid(seeds):
     drawn = np.random.default_rng(0).integers(1, 42, (DRAWS, 2, seeds)).astype(float)
     drawn[drawn > 38] = np.inf
     medians = [statistics.median_interval(a) for a, _ in drawn]
     assert {bool(np.isnan(each.low)) for each in medians} == {seeds < 6}
     assert misses(medians, 21) <= LEVEL
     assert misses((statistics.median_ratio_interval(a, b) for a, b in drawn), 1) <= LEVEL
-    assert np.mean([statistics.sign_test(1.0 * (a > b) - (a < b))[1] < 0.05 for a, b in drawn]) <= LEVEL
 
 
 @pytest.mark.slow

@@ -9,7 +9,6 @@ from distopt.metrics.statistics import (
     median_interval,
     median_ratio_interval,
     paired_difference,
-    sign_test,
 )
 
 SAMPLE = [0.91, 0.94, 0.89, 0.95, 0.93]
@@ -105,19 +104,17 @@ def test_paired_difference_without_a_spread():
     assert np.isnan(paired_difference([], [])[0].value)
 
 
-def test_signs_against_scipy():
+def test_the_interval_of_a_median_against_tables():
     values = np.random.default_rng(0).normal(0.5, 1, 20)
-    (median, *ends), p_value = sign_test(values)
+    median, *ends = median_interval(values)
     ordered = np.sort(values)
     assert (median, *ends) == pytest.approx((np.median(values), ordered[5], ordered[14]))  # from tables, for n = 20
-    assert p_value == pytest.approx(stats.binomtest(int((values > 0).sum()), 20).pvalue)
 
 
-def test_signs_bear_infinite_values_ties_and_few_values():
-    (median, low, high), p_value = sign_test([np.inf] * 5 + [1.0] * 2 + [0.0])
-    assert (median, low, high, p_value) == (np.inf, 0, np.inf, pytest.approx(2 / 2**7))
-    assert np.isnan(sign_test([1.0] * 5)[0].low)
-    assert sign_test([-np.inf, np.inf])[0].value == 0
+def test_a_median_bears_infinite_values_and_few_values():
+    assert median_interval([np.inf] * 5 + [1.0] * 2 + [0.0]) == (np.inf, 0, np.inf)
+    assert np.isnan(median_interval([1.0] * 5).low)
+    assert median_interval([-np.inf, np.inf]).value == 0
 
 
 def test_holm_multiplies_the_smallest_most():

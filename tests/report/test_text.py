@@ -145,7 +145,7 @@ def test_no_figure_is_matplotlibs_own() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("module", ["report.figures.plots", "report.page", "report.study"])
+@pytest.mark.parametrize("module", ["report.figures.plots", "report.page", "report.views"])
 def test_figures_need_no_backend_of_a_notebook(tmp_path: Path, module: str) -> None:
     program = f"import distopt.{module}, distopt.report.figures.literal as f; f.Figure().savefig('a.png')"
     notebook = os.environ | {"MPLBACKEND": "module://matplotlib_inline.backend_inline"}

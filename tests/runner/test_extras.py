@@ -76,7 +76,7 @@ def test_a_run_records_the_warning(monkeypatch, capsys, function, overrides, con
         ("commands.compare.save_tables", f"run -m {BOOTH} seed=0,1 processes=1", "the table is not saved"),
         ("report.figures.plots.save", f"{TUNE} processes=1", "no figures"),
         ("report.page.render", f"{TUNE} processes=1", "no report"),
-        ("report.study._draw_figures", "tune study.yaml processes=1", "no figures"),
+        ("report.views.plan_figures", "tune study.yaml processes=1", "no figures"),
     ],
 )
 def test_a_command_succeeds(tmp_path, monkeypatch, capsys, function, command, consequence):

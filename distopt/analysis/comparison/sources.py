@@ -10,6 +10,7 @@ from distopt.analysis.goal import has_search_settings
 from distopt.analysis.tuning import record
 from distopt.analysis.tuning.recovered import recovered
 from distopt.analysis.tuning.result import TuningResult, assembled
+from distopt.analysis.tuning.stored_study import find_studies, is_of_study, read_study
 from distopt.errors import ResultsError
 from distopt.runs.results import Run, load_all
 
@@ -44,7 +45,7 @@ class Sources(NamedTuple):
 
 
 def gather(given: Sequence[Source], *, trials: bool = False, read: Callable[[Run], object] = id) -> Sources:
-    """Read the tunings and runs at and below some folders. A run that is given by itself is an ordinary run.
+    """Read the tunings, studies and runs at and below some folders. A run that is given by itself is an ordinary run.
 
     Args:
         given: folders, runs, or results of tunings.
@@ -55,6 +56,9 @@ def gather(given: Sequence[Source], *, trials: bool = False, read: Callable[[Run
     paths = [Path(each) if isinstance(each, TuningResult) else each for each in given if each not in tunings]
     tunings = [part for each in tunings for part in (assembled(each.records) if each.names else [each])]
     folders = [each for each in paths if not isinstance(each, Run)]
+    studies = {} if trials else find_studies(folders)
+    without_runs = [path for path in studies if not any(Path(path).rglob("run.json"))]
+    folders = [path for path in folders if path not in without_runs]
     loaded, problems = load_all([*folders, *filter(Path.is_dir, _finals(tunings))])
     named = {os.path.realpath(path) for path in (*folders, *_finals(tunings))}
     below: dict[Path, list[Run]] = {}
@@ -66,6 +70,12 @@ def gather(given: Sequence[Source], *, trials: bool = False, read: Callable[[Run
         try:
             stored = record.read(folder)
             records += [*recovered(folder, own, stored), *stored]
+        except ResultsError as error:
+            problems.append(str(error))
+    for study in _list_distinct(studies):
+        try:
+            tunings += assembled(read_study(study, records))
+            records = [each for each in records if not is_of_study(each, study)]
         except ResultsError as error:
             problems.append(str(error))
     tunings += assembled(records)
@@ -86,6 +96,12 @@ def gather(given: Sequence[Source], *, trials: bool = False, read: Callable[[Run
     sound = {run.folder: concealer.conceal_run(run) for run in finals if run not in damaged}
     runs = [concealer.conceal_run(run) for run in runs if run not in damaged]
     return Sources(runs, [*map(concealer.conceal_tuning, tunings)], sound, [*problems, *damaged.values()], notes)
+
+
+def _list_distinct(studies: Mapping[str | Path, Sequence[Path]]) -> list[Path]:
+    """Return each study once, spelt as the folders of its runs are."""
+    by_real_path = {os.path.realpath(study): study for own in studies.values() for study in own}
+    return list(by_real_path.values())
 
 
 def _finals(tunings: Sequence[TuningResult]) -> list[Path]:

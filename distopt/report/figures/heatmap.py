@@ -144,8 +144,7 @@ def _text(rows: pd.DataFrame, decades: bool, sign: str = "") -> Callable[[float]
 def times_figure(found: Profiles, names: Sequence[str], cost: str = "time") -> Figure | None:
     """Draw how many times as long as the fastest each optimizer needs on each workload, the best score on top.
 
-    Of more than 20 optimizers those with the best scores are drawn. A dash where half of the runs or more never reach
-    the target, or where it did not run. None without workloads.
+    Of more than 20 optimizers those with the best scores are drawn. An infinite time is a dash. None without workloads.
 
     Args:
         found: the times.
@@ -158,7 +157,8 @@ def times_figure(found: Profiles, names: Sequence[str], cost: str = "time") -> F
     labels = [wrap(found.optimizers[i], 200) for i in order[:BEST]]
     ratios = np.where(np.isfinite(found.ratios), found.ratios, np.nan).T[order[:BEST]]
     side = min(PAGE, 1.9 + 0.28 * len(names) + 0.05 * max(map(len, labels)))
-    figure = Figure(figsize=(max(COLUMN, side), 1.1 + 0.155 * len(labels)), layout="constrained")
+    height = 0.8 + 0.04 * max(map(len, names)) + 0.155 * len(labels)
+    figure = Figure(figsize=(max(COLUMN, side), height), layout="constrained")
     axes = figure.subplots()
     limits = 0.0, float(np.log2(SLOWEST))
     image = _draw(axes, np.log2(ratios), names, labels, lambda value: _short(2**value), limits, "YlOrRd", 100)

@@ -7,12 +7,16 @@ from io import BytesIO
 from operator import attrgetter
 from typing import Any
 
+from matplotlib.figure import Figure
+
 from distopt.analysis.comparison.compare import Comparison
+from distopt.analysis.comparison.grid import compute_common_profiles
 from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.standings import Ranking, Standings
 from distopt.analysis.tuning.result import TuningResult
 from distopt.metrics.statistics import UNKNOWN
 from distopt.records import ACCURACY
+from distopt.report.answer import pooled
 from distopt.report.answer.caption import write_caption
 from distopt.report.answer.caveats import list_caveats, list_details
 from distopt.report.answer.commands import list_commands
@@ -22,6 +26,7 @@ from distopt.report.answer.table import TextTable, format_ranking
 from distopt.report.answer.wording import find_shared_cost, name_cost, name_row, name_workload
 from distopt.report.decimals import format_costs
 from distopt.report.figures.plots import plan_first_figures
+from distopt.report.figures.profile import profile_figure
 from distopt.report.labels import Names, choose_names
 from distopt.report.table import text
 from distopt.schema.choices import descriptions, read_unsearched
@@ -41,7 +46,21 @@ def list_answers(comparison: Comparison) -> list[dict[str, Any]]:
     for answer in others:
         answer["settings"] = [] if answer["settings"] == first["settings"] else answer["settings"]
         answer["caveats"] = [line for line in answer["caveats"] if line not in first["caveats"]]
+    if pools := pooled.rank_pools(comparison.groups):
+        others.append(_describe_pools(pools, names))
     return [first, *others]
+
+
+def _describe_pools(pools: Sequence[Standings], names: Names) -> dict[str, Any]:
+    return {
+        "question": pooled.QUESTION,
+        "statements": list_statements(pools, names),
+        "caption": pooled.CAPTION,
+        "table": pooled.format_pools(pools, names),
+        "pairs": list(list_pair_verdicts(pools, names)) if len(Ranking.join(pools).contenders) > 2 else [],
+        "settings": [],
+        "caveats": [],
+    }
 
 
 def _describe_ranking(ranking: Ranking, names: Names) -> dict[str, Any]:
@@ -94,11 +113,21 @@ def _ask_question(ranking: Ranking) -> str:
 
 def list_pictures(comparison: Comparison) -> list[str]:
     """Return the figures of the table as data URLs."""
-    urls = []
-    for figure in filter(None, (draw() for draw in plan_first_figures(comparison))):
-        figure.savefig(picture := BytesIO(), format="svg", metadata={"Date": None})
-        urls.append(f"data:image/svg+xml;base64,{b64encode(picture.getvalue()).decode()}")
-    return urls
+    figures = [draw() for draw in plan_first_figures(comparison)]
+    return [_encode_figure(figure) for figure in figures if figure]
+
+
+def draw_profile(comparison: Comparison) -> str | None:
+    """Return the performance profile as a data URL, if there is one and the comparison has a study."""
+    if not any(group.tuning and group.tuning.records[0].study for group in comparison.groups):
+        return None
+    figure = profile_figure(compute_common_profiles(comparison.parts), [], comparison.axis)
+    return _encode_figure(figure) if figure else None
+
+
+def _encode_figure(figure: Figure) -> str:
+    figure.savefig(picture := BytesIO(), format="svg", metadata={"Date": None})
+    return f"data:image/svg+xml;base64,{b64encode(picture.getvalue()).decode()}"
 
 
 def list_unsearched(group: Group, names: Names) -> Iterator[str]:

@@ -1,27 +1,21 @@
 """The workloads of a study, and who is tuned on each of them."""
 
-import json
-import shlex
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 from zlib import crc32
 
 from distopt.analysis.labels import Label
-from distopt.analysis.names import short_name, short_names
-from distopt.config import request, validate
+from distopt.analysis.names import short_names
+from distopt.config import request
 from distopt.errors import ConfigError, DistoptError
-from distopt.launchers.interface import is_virtual
 from distopt.schema.overrides import Overrides
-from distopt.schema.spelling import quoted, spell_override
-from distopt.search.study.families import family
+from distopt.schema.spelling import quoted
 from distopt.search.study.file import Asked
-from distopt.search.tuning.conditions import conditions
-from distopt.search.tuning.contenders import Contender, name_function
+from distopt.search.tuning.contenders import name_function
 from distopt.search.tuning.protocol import reference_of
 from distopt.search.tuning.settings import SHARE, Settings, read_settings
 from distopt.search.tuning.workload import Workload, build_workload, enter_methods
-from distopt.settings import METHOD
 
 SEEDS = 1000  # of a workload, apart from those of others, so that runs on different workloads are independent
 
@@ -89,7 +83,7 @@ class Study(NamedTuple):
             if metric.vanishes:
                 raise ConfigError(f"workloads.{name}: {metric.name} goes to 0, which has no shares; give a target")
             settings = settings._replace(target=SHARE)
-        return _add_descriptions(workload._replace(settings=settings))
+        return workload._replace(settings=settings)
 
 
 def plan(asked: Asked, folder: str | None = None) -> Study:
@@ -121,26 +115,3 @@ def plan(asked: Asked, folder: str | None = None) -> Study:
     for optimizer, why in left.items():
         raise ConfigError(f"optimizers: {optimizer} suits no workload: {why}")
     return study
-
-
-def _add_descriptions(workload: Workload) -> Workload:
-    """Return a workload with what a study's tables say of its cluster, its model and its methods."""
-    config = validate(workload.contenders[0].config())
-    cluster = config["cluster"] if is_virtual(config) else config["launcher"]
-    return workload._replace(
-        cluster=f"{cluster['name']}, {config['workers']} workers",
-        cluster_id=json.dumps([cluster, config["workers"]]),
-        conditions=conditions(config),
-        model=config["model"]["name"],
-        families={each.label: family(validate(each.config())) for each in workload.contenders},
-        fixed={each.label: _spell_fixed(each) for each in workload.contenders},
-    )
-
-
-def _spell_fixed(contender: Contender) -> str:
-    """Return what a label does not say: the inner optimizer, unsearched hyperparameters, and an optimizer's file."""
-    config = contender.config()
-    fixed = Overrides({"local": config.local.name}).merge(contender.overrides.select(*METHOD))
-    if short_name(fixed["optimizer"]) != fixed["optimizer"]:
-        return shlex.join(fixed.merge(Overrides.parse([spell_override("optimizer", config.optimizer.name)])).to_args())
-    return shlex.join(fixed.filter(lambda key: key != "optimizer").to_args())

@@ -14,7 +14,6 @@ from distopt.errors import ConfigError, DistoptError
 from distopt.runner.contents import hash_inputs
 from distopt.runner.preparation import check
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
-from distopt.search.tuning.conditions import Conditions
 from distopt.search.tuning.contenders import Contender, build_contenders
 from distopt.search.tuning.protocol import goal_of
 from distopt.search.tuning.settings import Settings
@@ -50,13 +49,6 @@ class Workload(NamedTuple):
     data_lines: Sequence[str] = ()  # how the user's data were read, and the warnings about them
     listed: Mapping[str, str] = {}  # this and the next: see `Record`
     varied: Sequence[str] = ()
-    # The rest describes it in the tables of a study.
-    cluster: str = ""  # with the number of workers, for readers
-    cluster_id: str = ""  # equal for workloads with the same cluster and workers
-    conditions: Conditions = Conditions(1, 0.0, 1.0)
-    model: str = ""  # its name
-    families: Mapping[str, str] = {}  # of the contenders, by label
-    fixed: Mapping[str, str] = {}  # by label, the overrides that a contender's best setting presupposes
 
 
 def enter_methods(

@@ -5,6 +5,7 @@ import json
 import numpy as np
 import pytest
 
+from distopt.cli import main
 from scripts.advice import gpus
 
 pytestmark = pytest.mark.slow
@@ -81,9 +82,15 @@ def test_unequal_workers_have_typical_speeds_whatever_the_seed(command):
     assert shares[0] < 0.7
 
 
+def test_a_study_is_refused_with_both_remedies(capsys):
+    with pytest.raises(SystemExit):
+        main(["advise", "--study", "study/mine"])
+    assert "target=VALUE measures your own problem, and `distopt report study/mine` opens" in capsys.readouterr().err
+
+
 def test_the_released_columns_stay(command):
     (row,) = json.loads(command("advise", "optimizer=sync", "optimizer.window=1", "--format", "json")[1])
-    assert {"update_s", "samples_per_s", "worker_wait", "place", "why", "bounds", "slowdown", "workload"} <= row.keys()
+    assert {"update_s", "samples_per_s", "worker_wait", "why", "bounds"} <= row.keys()
     assert "utilisation_1" in command("advise", "optimizer=sync", "optimizer.window=1", "--format", "csv")[1]
 
 
@@ -133,7 +140,6 @@ def test_the_default_step_of_a_large_model_takes_the_time_of_its_operations(comm
         ("target=0.9 searches=3", "only `distopt tune`"),
         ("target=0.9 launcher=ray", "measured in simulation"),
         ("target=0.9 metric=f2 optimizer=agn", "no such metric"),
-        ("target=0.9 --study study", "takes no target"),
         ("optimizer=agn,dilocco", "diloco"),
         ("optimizer=agn optimizer.gamma=1", "none of agn has this setting"),
         ("optimizer=agn workers=4,8", "workers=4,8"),

@@ -1,26 +1,17 @@
-"""A study's results with given times."""
+"""The workloads of a study, with given times."""
 
-from types import SimpleNamespace
+from pathlib import Path
 
-from distopt.schema.overrides import NO_OVERRIDES
-from distopt.search.study.carry_out import Result
-from distopt.search.study.summary import summarize_result
-from distopt.search.tuning.conditions import Conditions
-from distopt.search.tuning.settings import Settings
-from distopt.search.tuning.workload import Workload
+from distopt.analysis.tuning.audit import audit_trials
+from distopt.analysis.tuning.record import Membership, Record
 from tests.search.tuning.made_up import TIME, searches
 
-FAST, WAN = Conditions(8, 0.0, 1.1), Conditions(8, 10.0, 2.0)
+FAST, WAN = "ethernet_10g", "wan"
 
 
-def result(name, where, times, unfit=None):
+def result(name, cluster, times, sources=(), folder=Path("study"), goal=TIME):
     """`times` has a time per search of each optimizer."""
-    cluster = "fast" if where == FAST else "wan"
-    described = {"min_rounds": 10, "guessed": "", "describe_inner_spaces": dict}
-    described["config"] = lambda: SimpleNamespace(optimizer=SimpleNamespace(name="adag"))
-    contenders = [SimpleNamespace(label=label, **described) for label in times]
-    settings = Settings(searches=len(next(iter(times.values()))))
-    workload = Workload(name, NO_OVERRIDES, contenders, settings, TIME, unfit or {})
-    workload = workload._replace(cluster=cluster, cluster_id=cluster, conditions=where)
     tuned = [each for label, own in times.items() for each in searches(label, *own)]
-    return summarize_result(Result(workload, TIME, tuned))
+    workload = {"launcher.name": "sim", "cluster.name": cluster, "workers": "8", "model.name": name}
+    findings = audit_trials(tuned, goal, dict.fromkeys(times, 10))
+    return Record(folder / name, workload, goal, tuned, findings, study=Membership(name, "who?", "", sources, {}))

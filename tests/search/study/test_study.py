@@ -1,15 +1,19 @@
-"""A study from its file to its page, on functions in virtual time; and `distopt advise`."""
+"""A study from its file to its page, on functions in virtual time."""
 
-import json
 import shutil
 from pathlib import Path
 
 import pandas as pd
 import pytest
+from rich.console import Console
 
+from distopt.analysis.comparison.sources import gather
 from distopt.cli import main
+from distopt.search.study.carry_out import carry_out, plan_agenda
 from distopt.search.study.file import CHECKS, read
 from distopt.search.study.plan import Study, plan
+from distopt.search.study.summary import collect_study
+from distopt.search.tune import plan_study, run_study
 
 FILE = """\
 # who is first?
@@ -40,43 +44,51 @@ def test_a_study_ends_with_an_answer_and_goes_on_where_it_stopped(
     assert main(["tune", str(study), f"output={output}"]) == 0
     printed, errors = capsys.readouterr()
     assert errors.startswith("2 optimizers on bowl: about 6 runs; the first ones will tell how long they take\n")
-    assert str(output / "study.html") in printed
+    assert str(output / "report.html") in printed
+    assert (output / "study.html").read_bytes() == (output / "report.html").read_bytes()
+    assert main(["compare", str(output), "--table", "best", "--format", "csv"]) == 0
+    table = capsys.readouterr().out
     page = (output / "study.md").read_text(encoding="utf-8")
     assert page.startswith("# Who is first?")
-    assert "- A verdict needs 6 final runs" in page
+    assert "Too few seeds for a verdict" in page
     rows = pd.read_csv(output / "workloads.csv")
     assert sorted(rows["optimizer"]) == ["agn local.learning_rate=0.01", "synchronous"]
     assert rows["target"].tolist() == [5, 5]
     assert main(["tune", str(study), f"output={output}", "--cost"]) == 0
     assert capsys.readouterr().out.endswith(" for all; its folder has 7\n")
-    shutil.rmtree(output / "bowl")  # the study resumes without its runs
+    shutil.rmtree(output / "bowl")  # the study opens and resumes without its runs
+    assert main(["compare", str(output), "--table", "best", "--format", "csv"]) == 0
+    assert capsys.readouterr().out == table
     assert main(["tune", str(study), f"output={output}"]) == 0
-    assert (output / "study.md").read_text(encoding="utf-8") == page
+    pd.testing.assert_frame_equal(pd.read_csv(output / "workloads.csv"), rows)
     assert not (output / "bowl").exists()
-    capsys.readouterr()
-    words = ["workers=4", "optimizer=downpour,synchronous", "launcher=sim", "dataset=digits", "model=logistic"]
-    assert main(["advise", *words, "--study", str(output), "--format", "json"]) == 0
-    rows = {row["optimizer"]: row for row in json.loads(capsys.readouterr().out)}
-    assert (rows["synchronous"]["place"], rows["downpour"]["place"]) in (
-        ("1 (1 to 2)", "–"),
-        ("2 (1 to 2)", "–"),
-    )  # two pairs are never sure
-    assert rows["synchronous"]["setting"] == "optimizer=synchronous optimizer.window=2"
-    assert rows["synchronous"]["worker_wait"] > rows["downpour"]["worker_wait"]
+
+
+@pytest.mark.slow
+def test_a_study_opens_with_what_its_file_now_reports(study: Path, tmp_path: Path) -> None:
+    output, quiet = tmp_path / "out", Console(quiet=True)
+
+    def open_after(text: str) -> list[str]:
+        study.write_text(text)
+        run_study(plan_study(str(study), [f"output={output}", "processes=1"], None), quiet)
+        found = gather([output]).whole()
+        assert not found.runs
+        return sorted(record.title for tuning in found.tunings for record in tuning.records)
+
+    assert open_after(FILE) == ["booth", "bowl"]
+    assert open_after(FILE + "unreported: [booth]\n") == ["bowl"]
+    assert open_after(FILE.replace("  bowl: model=quadratic target=5\n", "")) == ["booth"]
+
+    study.write_text(FILE)
+    planned = plan_study(str(study), [f"output={output}", "processes=1"], None)
+    first, second = carry_out(plan_agenda(planned), quiet)
+    assert "unfinished: 1 of 2 workloads are done" in collect_study(planned, [first]).notes[-1]
+    assert "unfinished" not in str(collect_study(planned, [first, second]).notes)
 
 
 def test_there_is_no_advice_for_a_run_to_resume(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["advise", "resume=results/run"]) == 1
     assert "resume=results/run: advice is for runs that have not begun" in capsys.readouterr().err
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("problem", "praised"), [("dataset=none model=booth", False), ("model=logistic", True)])
-def test_without_data_nobody_takes_the_most_samples(capsys, problem, praised):
-    stored = Path(__file__).parents[2] / "compat/searches/0.10/study"
-    overrides = f"workers=2 optimizer=downpour,synchronous launcher=sim stop.updates=6 {problem}".split()
-    assert main(["advise", *overrides, "--study", str(stored), "--format", "json"]) == 0
-    assert ("highest throughput" in capsys.readouterr().out) == praised
 
 
 @pytest.mark.slow

@@ -6,11 +6,12 @@ import pandas as pd
 import pytest
 from rich.console import Console
 
+from distopt.analysis.goal import Score
+from distopt.analysis.tuning.stored_study import read_study
 from distopt.analysis.tuning.tuned import Tuned
 from distopt.cli import main
 from distopt.errors import ConfigError
 from distopt.schema.overrides import Overrides
-from distopt.search.study import advice
 from distopt.search.study.carry_out import carry_out, plan_agenda
 from distopt.search.study.file import read
 from distopt.search.study.plan import Study
@@ -30,6 +31,7 @@ workloads:
   booth_tuned: optimizer.window=2 'local.learning_rate=interval(0.02,0.021)'
 """
 SETTING = Overrides.parse(["optimizer.window=4", "local.learning_rate=0.02"])
+LENDER = Tuned("agn", 1, chosen=SETTING, final=(Score(1.0, "scored"),))
 
 
 def study_of(folder, text):
@@ -59,16 +61,12 @@ def test_a_stuck_search_takes_the_setting_of_a_related_workload(tmp_path):
     assert after["setting"].tolist() == [before.loc["booth_tuned", "setting"]] * 2
     assert after.loc["booth_stuck", "time_to_target_s"] < 0.5
     pd.testing.assert_series_equal(after.loc["booth_tuned"], before.loc["booth_tuned"])
-    pasted = advice.nearest(
-        Overrides.parse(["model=booth", "dataset=none", "workers=2", "steps=9"]), advice.read(output)
-    ).rows.loc["agn", "setting"]
-    assert pasted == f"optimizer=agn local=sgd optimizer.window=2 {after['setting'].iloc[0]}"
-    page = (output / "study.md").read_text(encoding="utf-8")
-    assert page.count("Best settings were transferred from") == 2
+    assert after.loc["booth_stuck", "fixed"] == "local=sgd optimizer.window=2"
+    assert [record.study.sources for record in read_study(output)] == [("booth_tuned",), ("booth_stuck",)]
 
     assert main(command) == 0
     assert not [*output.glob("booth_*")]
-    assert (output / "study.md").read_text(encoding="utf-8") == page
+    pd.testing.assert_frame_equal(rows_without_runs(), after)
 
 
 @pytest.mark.slow
@@ -90,12 +88,12 @@ def test_a_transfer_is_repeated_only_when_its_source_changes(tmp_path):
 @pytest.mark.parametrize(
     ("own", "lender", "expected"),
     [
-        ("cluster=wan", Tuned("agn", 1, chosen=SETTING), {"b": SETTING}),
-        ("optimizer.window=2,4", Tuned("agn", 1, chosen=SETTING), {"b": SETTING}),
-        ("optimizer.window=2,8", Tuned("agn", 1, chosen=SETTING), {}),
-        ("optimizer.window=2", Tuned("agn", 1, chosen=SETTING), {}),
-        ("batch_size=1,2", Tuned("agn", 1, chosen=SETTING), {}),
-        ("cluster=wan", Tuned("agn", 0, chosen=SETTING), {}),
+        ("cluster=wan", LENDER, {"b": SETTING}),
+        ("optimizer.window=2,4", LENDER, {"b": SETTING}),
+        ("optimizer.window=2,8", LENDER, {}),
+        ("optimizer.window=2", LENDER, {}),
+        ("batch_size=1,2", LENDER, {}),
+        ("cluster=wan", LENDER._replace(search=0), {}),
         ("cluster=wan", Tuned("agn", 1), {}),
     ],
 )

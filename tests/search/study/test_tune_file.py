@@ -1,7 +1,8 @@
-"""`distopt tune FILE`: a study with either goal, the report of a tuning, and advice from it."""
+"""`distopt tune FILE`: a study with either goal, and the report of a tuning."""
 
 import json
 import shlex
+import shutil
 from pathlib import Path
 
 import pandas as pd
@@ -45,15 +46,11 @@ def test_a_study_tunes_each_workload_for_its_own_goal(tmp_path, monkeypatch, cap
     assert rows.loc[("final", "local_sgd optimizer.window=2"), "final"] == pytest.approx(alone, rel=1e-4)
     assert rows.loc["timed", "time_to_target_s"].between(0, 1).all()
     assert pd.read_csv("study/both/ranking.csv")["workloads"].tolist() == [1, 1]
-    assert "goal: final train loss" in Path("study/both/study.md").read_text(encoding="utf-8")
+    assert "final (final)" in Path("study/both/study.md").read_text(encoding="utf-8")
     assert "mine" in Path("study/both/report.html").read_text(encoding="utf-8")
-
+    fixed = pd.read_csv("study/both/workloads.csv").set_index(["workload", "optimizer"]).loc[("timed", "mine"), "fixed"]
     monkeypatch.chdir(tmp_path / "study")
-    assert main(["advise", "--study", "both", *PROBLEM.split(), "optimizer=../mine.py", "--format", "json"]) == 0
-    (row,) = json.loads(capsys.readouterr().out)
-    assert compose(shlex.split(row["setting"])).optimizer.name == f"{tmp_path}/mine.py:mine"
-    assert main(["advise", "--study", "both", *PROBLEM.split(), "--format", "json"]) == 0
-    assert row["setting"] in [each["setting"] for each in json.loads(capsys.readouterr().out)]
+    assert compose(shlex.split(fixed)).optimizer.name == f"{tmp_path}/mine.py:mine"
 
 
 def test_the_options_of_a_study_need_one(capsys):
@@ -65,7 +62,8 @@ def test_the_options_of_a_study_need_one(capsys):
 def test_a_method_without_final_runs_keeps_its_title(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("mine.py").write_text(MINE.replace("def mine", 'from distopt import titled\n@titled("My method")\ndef mine'))
-    main(["tune", *PROBLEM.split(), "optimizer=./mine.py", "target=1e-30", "trials=1", "seeds=1"])
-    groups = compare_runs(gather([Path("tuning")])).groups
+    tuning = distopt.tune(PROBLEM, "optimizer=./mine.py trials=1 seeds=1 final_seeds=1", progress=False)
+    shutil.rmtree("tuning")
+    groups = compare_runs(gather([tuning])).groups
     assert not groups[0].runs
     assert choose_names(groups).name_contender("mine") == "My method"

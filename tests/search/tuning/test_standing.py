@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from distopt.analysis.study.clusters import tabulate_tiers
 from distopt.analysis.tuning.audit import audit_trials
 from distopt.report.table import with_interval
+from distopt.report.views import tabulate_tiers
 from tests.search.study.results import WAN, result
 from tests.search.tuning.made_up import FINAL, TIME, search, searches, table, verdict
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from distopt.analysis.verdicts import Gap, Verdict, judge_differences
+from distopt.analysis.verdicts import Gap, Verdict, judge_differences, penalize_misses
 from distopt.metrics import efficiency, tiers
 from distopt.metrics.statistics import (
     ROUNDING,
@@ -27,8 +27,7 @@ from distopt.metrics.statistics import (
 LUCK = math.log(1.2)  # by which the search alone may lengthen a method's time, as a logarithm
 MARGIN = 1.25  # ratio within which two times are level
 TIER = 1.1  # ratio of the times in one tier; evaluations are 7 % apart
-MISS = 1.25  # times the budget, with which a run counts that misses the target
-INSTANT_S, NEVER_S = float(np.finfo(np.float32).eps), 1e30  # stand for 0 and ∞, whose logarithms have no differences
+INSTANT_S = float(np.finfo(np.float32).eps)  # stands for 0, which has no logarithm
 SMALL = 0.01  # share of a final value that the margin of level does not exceed
 
 BySeed = Mapping[int, float]
@@ -81,6 +80,7 @@ class Times(NamedTuple):
     resolution_s: float = 0.0  # by which a time may be late
     setback: Setback | None = None  # by how the runs ended
     tie_break: tuple[float, ...] = ()
+    spent_s: float = 0.0  # the most of any run in its whole budget, where no `budget_s` is common to all
 
     @property
     def seconds(self) -> list[list[float]]:
@@ -128,12 +128,11 @@ class Times(NamedTuple):
 
     def subtract_logarithms(self, leader: "Times") -> dict[tuple[int, int], float]:
         """Return the logarithm of its time over the leader's, by search and common seed."""
-        longest_s = min(MISS * self.budget_s, NEVER_S)
-        differences = {}
-        for run, pair in _pair_runs(self.by_search, leader.by_search).items():
-            log_time, leader_log_time = np.log(np.clip(pair, self.least_s, longest_s))
-            differences[run] = log_time - leader_log_time
-        return differences
+        pairs = _pair_runs(self.by_search, leader.by_search)
+        times = np.reshape(list(pairs.values()), (-1, 2))
+        spent_s = self.budget_s if math.isfinite(self.budget_s) else max(self.spent_s, leader.spent_s, self.least_s)
+        log_times = np.log(penalize_misses(np.maximum(times, self.least_s), spent_s))
+        return dict(zip(pairs, log_times[:, 0] - log_times[:, 1], strict=True))
 
 
 class PooledTimes(NamedTuple):
@@ -233,6 +232,14 @@ class Finals(NamedTuple):
             gap = gap._replace(verdict=Verdict.OPEN)
         paired, _ = subtract_paired(self.units, leader.units)
         return gap._replace(interval=paired if pairs else UNKNOWN._replace(value=mean - leader_mean), margin=margin)
+
+    def judge(self, reference: "Finals") -> str | None:
+        """Return the verdict against any other contender, of which it may also be ahead; None with too few seeds."""
+        is_better = self.estimate().order < reference.estimate().order
+        gap = reference.compare(self) if is_better else self.compare(reference)
+        if gap.verdict is Verdict.UNTESTED:
+            return None
+        return str(Verdict.AHEAD if is_better and gap.verdict is Verdict.BEHIND else gap.verdict)
 
 
 def choose_margin(value: float) -> float:

@@ -10,11 +10,13 @@ from distopt.metrics import looks
 from distopt.metrics.statistics import FEWEST, UNKNOWN, Array, Interval
 
 REPEATS = (2, 4, 8, 16)  # factors of the seeds that an open verdict may ask for
+MISS = 2  # a run that misses the target counts as this many times the most that any run is known to have spent
 
 
 class Verdict(StrEnum):
     """What is said of a rival."""
 
+    AHEAD = "ahead"  # of a reference, which is behind it
     BEHIND = "behind"
     LEVEL = "level"
     OPEN = "open"
@@ -32,6 +34,18 @@ class Gap(NamedTuple):
     bound: float = math.nan  # after a miss, a ratio that the true one exceeds
     margin: float = math.nan  # within which final values are level
     deciding_pairs: int = 0  # of runs, with which the same differences would not be open; 0: no usual number
+
+
+def penalize_misses(costs: Array, spent: float = 0.0) -> Array:
+    """Return the costs of two contenders' runs, with a finite one for each run that misses the target.
+
+    Args:
+        costs: to the target, infinite after a miss.
+        spent: the most that a run has spent in its whole budget, if that is known. With it, the penalty does not depend
+            on which runs miss.
+    """
+    most = costs[np.isfinite(costs)].max(initial=spent)
+    return np.minimum(costs, MISS * most)
 
 
 def judge_differences(differences: Array, luck: float, margin: float, lead: float = math.inf) -> Gap:

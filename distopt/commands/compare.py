@@ -38,7 +38,7 @@ MAIN = (
     "hold_rate",
     "te_area",
     "difference",
-    "p_value",
+    "verdict",
     "useful_share",
     APART,
 )
@@ -50,14 +50,15 @@ MARKDOWN_TABLE = GeneratedFile(
     r"(\n+(warning|note|[^\n]*winner): [^\n]*)*\n?\Z",  # and nothing after it but a tuning's audit
 )
 TIMED = ("configuration", "seeds", "status", "time_to_target_s", "slowdown", "success_rate")  # of a tuning
-UNTIMED = ("configuration", "seeds", "status", "final", "difference", "p_value")
+UNTIMED = ("configuration", "seeds", "status", "final", "difference", "verdict")
 ABOUT = {
     "profile": [
         "performance profile of the cost to hold the target, over the workloads that all optimizers ran on",
         "score: area under the profile up to 4 times the least",
     ],
     "sensitivity": [
-        "fraction of the grid of swept hyperparameters with a final value within X of the optimizer's best"
+        "fraction of the grid of swept hyperparameters whose final value is within X of the best on its workload",
+        "X is relative to the error of a score such as accuracy, and at least two standard deviations of the best",
     ],
 }
 

@@ -50,7 +50,7 @@ OF_CONFIGURATIONS = {
     "te_target": Column("TE\n(target)", Unit.NUMBER, "temporal efficiency, by the times to target", needs_target=True),
     "te_area": Column("TE\n(area)", Unit.RATIO, "temporal efficiency, by the areas under the curves"),
     "difference": Column("final,\ndifference", Unit.MEAN, "final value less that of the reference, paired by seed"),
-    "p_value": Column("p", Unit.P_VALUE, "of the paired t-test of that difference, not corrected for many comparisons"),
+    "verdict": Column("final,\nverdict", Unit.WORDS, "on that difference: ahead, behind, level or open"),
     "updates_to_target": Column("updates\nto target", Unit.MEDIAN_COUNT, f"{_UPDATES}, median", needs_target=True),
     **{
         kind.column: Column(f"{kind.noun}\nto hold", Unit.BYTES if kind.is_traffic else Unit.NUMBER, kind.title, True)
@@ -92,9 +92,10 @@ COLUMNS = OF_CONFIGURATIONS | {
     "ran": Column("ran\nin", Unit.COUNT),
     "settings": Column("settings\ntried", Unit.COUNT),
     "best_setting": Column("with", Unit.WORDS),
-    "within_0.005": Column("within\n0.5 %", Unit.SHARE),
     "within_0.01": Column("within\n1 %", Unit.SHARE),
     "within_0.05": Column("within\n5 %", Unit.SHARE),
+    "within_0.25": Column("within\n25 %", Unit.SHARE),
+    "within_1": Column("within\n100 %", Unit.SHARE),
     # tunings and studies
     "tier": Column("tier", Unit.COUNT),
     "window": Column("window", Unit.COUNT),
@@ -102,6 +103,7 @@ COLUMNS = OF_CONFIGURATIONS | {
     "default": Column("with\ndefaults"),
     "special_case": Column("special\ncase", Unit.WORDS),
     "speed_ratio": Column("times as fast as\nthe reference"),
+    "p_value": Column("p", Unit.P_VALUE),
     "p_holm": Column("p", Unit.P_VALUE),
     # advice
     "update_s": Column("time per\nupdate (s)"),

@@ -30,18 +30,26 @@ def format_costs(costs: Sequence[Interval], axis: Axis) -> list[str]:
     least = min((cost.value for cost in costs if 1 <= cost.value < math.inf), default=1)
     units = {} if axis == TIME else BYTES if COSTS[axis].is_traffic else COUNTS
     size = max((size for size in units if size <= least), default=1)
-    is_count = size == 1 and axis != TIME and not any(end % 1 > 0 for cost in costs for end in cost if end < math.inf)
-    cells = format_medians([Interval(*(end / size for end in cost)) for cost in costs], 0 if is_count else 3)
+    scaled = [Interval(*(end / size for end in cost)) for cost in costs]
+    cells = format_medians(scaled, is_count=size == 1 and axis != TIME)
     pairs = zip(cells, costs, strict=True)
     return [f"{cell} {units[size]}" if size in units and cost.value < math.inf else cell for cell, cost in pairs]
 
 
-def format_medians(medians: Sequence[Interval], digits: int = 3) -> list[str]:
-    """Return each median as `1.31 [0.89, 2.11]`, to some digits of the typical one; with 0 as a whole number."""
-    decimals = digits and _count_decimals([each.value for each in medians], [math.nan] * len(medians), digits)
+def format_medians(medians: Sequence[Interval], *, is_count: bool = False) -> list[str]:
+    """Return each median as `1.31 [0.89, 2.11]`, to three digits of the typical one. A whole count has no decimals."""
+    decimals = _count_decimals([each.value for each in medians], [math.nan] * len(medians), digits=3)
+
+    def spell(number: float) -> str:
+        if is_count and number % 1 == 0:
+            return _format_number(number, 0)
+        if is_count and number % 1 == 0.5:  # the median of an even number of counts
+            return _format_number(number, 1)
+        return _format_number(number, decimals)
+
     cells = []
     for each in medians:
-        value, low, high = (_format_number(number, decimals) for number in each)
+        value, low, high = map(spell, each)
         has_interval = math.isfinite(each.low) and not math.isnan(each.high)
         cells.append(f"{value} [{low}, {high}]" if has_interval else value)
     return cells

@@ -17,10 +17,9 @@ import pandas as pd
 from rich.console import Console
 
 from distopt import config as configuration
-from distopt.analysis.evidence import MISS
 from distopt.analysis.goal import Goal, Score
 from distopt.analysis.tuning.tuned import Tuned
-from distopt.analysis.verdicts import Verdict
+from distopt.analysis.verdicts import MISS, Verdict
 from distopt.launchers import reuse
 from distopt.metrics.looks import LOOKS
 from distopt.runner.executor.interface import Executor

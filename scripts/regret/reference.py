@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from functools import partial
 from statistics import geometric_mean
 
-from distopt.analysis.evidence import MISS
+from distopt.analysis.verdicts import MISS
 from scripts.regret.curves import Curves
 from scripts.tools.plain_training import Hyperparameters
 

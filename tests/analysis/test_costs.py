@@ -206,7 +206,8 @@ def test_updates_of_synchronous_and_asynchronous_methods_get_a_caveat(tmp_path):
         ([15e6, 1.2e9, np.inf], "bytes", ["15 MB", "1,200 MB", "∞"]),
         ([2.5e6, 4e6], "tokens", ["2.50 million", "4.00 million"]),
         ([39, 1950], "updates", ["39", "1,950"]),
-        ([3.5, 5], "updates", ["3.50", "5.00"]),
+        ([3.5, 5], "updates", ["3.5", "5"]),
+        ([3.27, 5], "updates", ["3.27", "5"]),
     ],
 )
 def test_costs_share_a_unit(costs, axis, cells):

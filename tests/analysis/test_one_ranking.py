@@ -162,4 +162,4 @@ def test_a_setting_that_diverges_is_not_near_the_best(tmp_path):
         write_run(tmp_path, "agn", final, rate=rate)
         write_run(tmp_path, "agn", final, rate=rate, facts=folders.info(status), seed=1)
     (row,) = compare_runs(gather([tmp_path])).sensitivity.to_dict("records")
-    assert (row["best_setting"], row["within_0.005"]) == ("learning_rate=0.1", pytest.approx(2 / 3))
+    assert (row["best_setting"], row["within_0.05"]) == ("learning_rate=0.1", pytest.approx(2 / 3))

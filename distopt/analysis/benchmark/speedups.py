@@ -86,7 +86,11 @@ def tabulate_speedups(
 def _name_standings(choices: Mapping[str, Sequence[Choice]]) -> dict[str, str]:
     """Return each method's standing under one condition. A method that lacks a search is paired on the others."""
     runs = max(len(choice.times) for own in choices.values() for choice in own)
-    entries = [Entry(label, Times([dict(enumerate(stack_times(own, runs).flat))])) for label, own in choices.items()]
+    entries = []
+    for label, by_search in choices.items():
+        times = stack_times(by_search, runs).ravel()
+        by_run = dict(enumerate(times))
+        entries.append(Entry(label, Times([by_run])))
     standings = dict.fromkeys(choices, str(Verdict.BEHIND))  # as a miss is
     for place in rank(ANY_TIME, entries).places:
         if place.estimate.can_lead:

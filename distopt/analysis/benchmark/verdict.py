@@ -10,6 +10,7 @@ import pandas as pd
 from distopt.analysis.benchmark.searches import SYNCHRONOUS, Searched
 from distopt.analysis.benchmark.speedups import Choice, choose_settings, collect_crossings, stack_times
 from distopt.analysis.names import ONE_WORKER_LABEL
+from distopt.analysis.verdicts import penalize_misses
 from distopt.metrics.gains import SLOWER, UNDECIDED, Gain, estimate_gain
 from distopt.metrics.statistics import UNKNOWN, Array
 
@@ -20,7 +21,6 @@ LINK_CLASSES = FAST, MEDIUM, SLOW = "fast", "medium", "slow"
 FAST_UP_TO = 1  # exchange time / step time
 SLOW_FROM = 30
 NEARLY_FREE = 0.1
-PENALTY = 2  # a run that misses counts as this many times the slowest run of both methods
 
 
 class Duel(NamedTuple):
@@ -106,8 +106,7 @@ def compute_logarithms(baseline: Array, method: Array) -> Array:
     """Return the logarithms of paired ratios of times; −∞ if the method's median run misses the target."""
     if np.isinf(np.median(method)):
         return np.full(method.shape, -np.inf)
-    times = np.stack([baseline, method])
-    times = np.minimum(times, PENALTY * times[np.isfinite(times)].max())
+    times = penalize_misses(np.stack([baseline, method]))
     return np.asarray(np.log(times[0] / times[1]))
 
 

@@ -51,7 +51,7 @@ OWN = (
     *("time_to_target_s_high", "success_rate", "updates_to_target", "implicit_momentum", "implicit_momentum_low"),
     *("implicit_momentum_high", "reference"),
 )
-PAIRED = (*(f"{name}{end}" for name in INTERVALS for end in ("", "_low", "_high")), "p_value")
+PAIRED = (*(f"{name}{end}" for name in INTERVALS for end in ("", "_low", "_high")), "verdict")
 JUDGED = ("health", HELD, f"{HELD}_low", f"{HELD}_high", "time_resolution_s", "lost_target", HOLD_RATE)
 
 

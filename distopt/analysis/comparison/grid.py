@@ -19,9 +19,12 @@ from distopt.analysis.comparison.grouping import (
 from distopt.analysis.comparison.rows import FINAL_ORDER, HELD, TIME_ORDER
 from distopt.analysis.labels import Label
 from distopt.metrics.profiles import performance_ratios, score
+from distopt.metrics.statistics import ROUNDING
 from distopt.schema.costs import COSTS
+from distopt.tasks.metric_names import is_score
 
-TOLERANCES = (0.005, 0.01, 0.05)
+TOLERANCES = (0.01, 0.05, 0.25, 1)  # relative to the best final value, or to the error of a score
+NOISE = 2  # standard deviations of the best setting's seeds, below which no tolerance falls
 Part = tuple[Group, pd.DataFrame]
 Settings = Mapping[str, str]
 Key = tuple[tuple[str, str], ...]
@@ -34,6 +37,7 @@ class Grid(NamedTuple):
     name: Label  # the settings in which it differs from the optimizer's other grids
     rows: pd.DataFrame  # of the comparison, with each one's hyperparameters in words as `tuned`
     values: pd.DataFrame  # a column for each hyperparameter that varies, by its key; NaN where it is null or infinite
+    workload: Key
 
 
 class Profiles(NamedTuple):
@@ -155,23 +159,26 @@ def profiles(found: Mapping[Any, Mapping[str, Sequence[float]]]) -> Profiles:
 
 
 def sensitivity(group: Group, rows: pd.DataFrame) -> pd.DataFrame:
-    """Return one row per optimizer and grid: the share of the grid that comes close to its best final value.
+    """Return one row per optimizer and grid: the share of the grid that comes close to the best of all grids.
 
     A grid is at least two configurations of an optimizer that differ only in numeric settings of the method, such as
     the learning rate, the window or an argument of the user's factory. Columns:
     `group`, `optimizer`, `grid` (the settings in which it differs from the optimizer's other grids), `settings` (number
-    of configurations), `best` (the best final value), `best_setting`, and `within_X`, the share of the grid whose final
-    value is worse than the best by no more than X of it. One that diverged or has no final value is never close.
+    of configurations), its own `best` final value and `best_setting`, and `within_X`, the share of the grid that is
+    close to the best of all grids on its workload; see `mark_close`.
     """
-    found = []
-    for optimizer, grid, members, _ in grids(group, rows):
-        best = sort_best_first(members, FINAL_ORDER).iloc[0]
-        worse = measure_shortfall(members, best)
-        row = {"group": group.name, "optimizer": optimizer, "grid": grid, "settings": len(members)}
-        row |= {"best": best["final"], "best_setting": best["tuned"]}
-        found.append(row | {f"within_{x}": float((worse <= x + 1e-12).mean()) for x in TOLERANCES})
+    every, table = list(grids(group, rows)), []
+    for grid in every:
+        on_workload = pd.concat([other.rows for other in every if other.workload == grid.workload])
+        common_best = sort_best_first(on_workload, FINAL_ORDER).iloc[0]
+        own_best = sort_best_first(grid.rows, FINAL_ORDER).iloc[0]
+        row = {"group": group.name, "optimizer": grid.optimizer, "grid": grid.name, "settings": len(grid.rows)}
+        row |= {"best": own_best["final"], "best_setting": own_best["tuned"]}
+        for tolerance in TOLERANCES:
+            row[f"within_{tolerance}"] = float(mark_close(grid.rows, common_best, tolerance).mean())
+        table.append(row)
     names = ["group", "optimizer", "grid", "settings", "best", "best_setting", *(f"within_{x}" for x in TOLERANCES)]
-    return pd.DataFrame(found, columns=names)
+    return pd.DataFrame(table, columns=names)
 
 
 def grids(group: Group, rows: pd.DataFrame) -> Iterator[Grid]:
@@ -192,7 +199,8 @@ def grids(group: Group, rows: pd.DataFrame) -> Iterator[Grid]:
                 own = placed.iloc[members].assign(tuned=[str(Label("", each, group.names)) for each in varied])
                 own = own.assign(final=own["final"].where(finished)) if finished.any() else own
                 values = pd.DataFrame(varied).apply(pd.to_numeric, errors="coerce")
-                yield Grid(optimizer, Label("", name, group.names), own, values.where(np.isfinite(values)))
+                workload = identify_workload(group.configurations[members[0]])
+                yield Grid(optimizer, Label("", name, group.names), own, values.where(np.isfinite(values)), workload)
 
 
 def _is_hyperparameter(key: str, value: str) -> bool:
@@ -211,16 +219,18 @@ def sort_best_first(rows: pd.DataFrame, order: str) -> pd.DataFrame:
     return rows.sort_values(order, kind="stable")
 
 
-def measure_shortfall(rows: pd.DataFrame, best: "pd.Series[Any]") -> npt.NDArray[np.float64]:
-    """Return how much worse each final value is than that of the best row, as a share of it.
+def mark_close(rows: pd.DataFrame, best: "pd.Series[Any]", tolerance: float) -> npt.NDArray[np.bool_]:
+    """Return whether each final value is within a tolerance of the best row's, or within the noise of its seeds.
 
-    It is infinite without a value, and for a row that ranks lower because its runs diverged.
+    A row is never close if it has no value, or ranks lower because its runs diverged.
     """
-    finals, best_final = rows["final"].to_numpy(float), float(best["final"])
-    with np.errstate(divide="ignore", invalid="ignore"):
-        worse = np.where(finals == best_final, 0.0, np.abs((finals - best_final) / best_final))
+    _, _, metric = best["metric"].partition(" ")
+    scale = 1 - best["final"] if is_score(metric) else abs(best["final"])
+    allowed = np.fmax(tolerance * scale, NOISE * best["final_std"])
+    distances = np.abs(rows["final"].to_numpy(float) - best["final"])
+    is_near: npt.NDArray[np.bool_] = distances <= allowed + ROUNDING * abs(best["final"])
     is_demoted = np.array([demotion > best[FINAL_ORDER][0] for demotion, *_ in rows[FINAL_ORDER]])
-    return np.where(np.isnan(worse) | is_demoted, np.inf, worse)
+    return is_near & ~is_demoted
 
 
 def located(group: Group, rows: pd.DataFrame) -> pd.DataFrame:

@@ -61,10 +61,13 @@ class Measured(NamedTuple):
         return self.by_seed({i: self._read_final(i) for i in self.concluded})
 
     def _read_final(self, position: int) -> float:
-        """Return a run's last value; NaN if it ended early, and only its untrained model has one."""
+        """Return a run's last value, or that at the end of a tuning's time. An untrained model's does not count."""
         updates, values = self.updates[position]
-        is_untrained = updates[-1] == 0 and not self.configuration.runs[position].finished
-        return float("nan") if is_untrained else float(values[-1])
+        if updates[-1] == 0 and not self.configuration.runs[position].finished:
+            return float("nan")
+        if (record := self.configuration.record) and record.goal.within:
+            return float(np.interp(record.goal.within, *self.curves[position]))
+        return float(values[-1])
 
     @property
     def bests(self) -> dict[int, float]:
@@ -99,7 +102,9 @@ class Measured(NamedTuple):
         """Return each seed's cost to hold a target, for a ranking. The final value decides between equal costs."""
         setback = None if self.configuration.finished else self._find_setback()
         times = Times([self.hold_target(target, axis)], luck=0.0, resolution_s=self.measure_resolution(target, axis))
-        return times._replace(setback=setback, tie_break=self.score_finals().estimate().order)
+        curves = [run.trace_metric(self.metric.name, self.split, axis) for run in self.configuration.runs]
+        spent = max(curve.x.max(initial=0.0) for curve in curves)
+        return times._replace(setback=setback, tie_break=self.score_finals().estimate().order, spent_s=float(spent))
 
     def _find_setback(self) -> Setback | None:
         has_diverged = any(run.status == "diverged" for run in self.configuration.runs)
@@ -223,13 +228,13 @@ def against(measured: Measured, base: Measured, target: float) -> dict[str, Any]
     """Return a configuration's columns relative to a reference, over runs paired by seed."""
     times = divide_medians(*(one.count_lasting_costs(target, one.curves) for one in (base, measured)))
     updates = divide_medians(*(one.count_lasting_costs(target, one.updates) for one in (base, measured)))
-    difference, p_value = subtract_paired(measured.finals, {} if measured is base else base.finals)
+    difference, _ = subtract_paired(measured.finals, {} if measured is base else base.finals)
     return {
         "reference": str(base.configuration.label),
         **times.columns("te_target"),
         **_area_ratio(measured, base).columns("te_area"),
         **difference.columns("difference"),
-        "p_value": p_value,
+        "verdict": None if measured is base else measured.score_finals().judge(base.score_finals()),
         **updates.columns("se_target"),
     }
 

@@ -5,11 +5,12 @@ from itertools import product
 
 import numpy as np
 
+from distopt.analysis.evidence import Finals
 from distopt.analysis.findings import EDGE, Finding
 from distopt.analysis.goal import GROWTH, HOLD, SPAN, Goal
 from distopt.analysis.tuning.tuned import Tuned, by_label
+from distopt.analysis.verdicts import Verdict
 from distopt.errors import listed
-from distopt.metrics.statistics import paired_difference
 from distopt.schema.costs import TIME
 
 CLEAR = 1.25  # ratio of times from which a method has lost to its special case
@@ -163,8 +164,9 @@ def _lost(one: Tuned, other: Tuned, goal: Goal) -> bool:
         return mine > CLEAR * theirs
     if not np.isfinite([mine, theirs]).all():
         return bool(np.isfinite(theirs))
-    _, p_value = paired_difference(*([score.value for score in each.final] for each in (one, other)))
-    return goal.worse(mine, theirs) > 0 and p_value < 0.05
+    own = Finals([dict(enumerate(score.value for score in one.final))], goal.sign)
+    of_other = Finals([dict(enumerate(score.value for score in other.final))], goal.sign)
+    return own.compare(of_other).verdict is Verdict.BEHIND
 
 
 def _repeats(own: Sequence[Tuned], goal: Goal) -> Iterator[tuple[str, str]]:

@@ -36,7 +36,7 @@ class Tuned(NamedTuple):
     samples: int = 0  # drawn in all runs but the final ones
     edges: Overrides = NO_OVERRIDES  # the chosen overrides beyond which valid values were not tried
     included: Mapping[str, Overrides] = {}  # by label, the best setting of each contender that is a special case of it
-    added: tuple[Score, ...] = ()  # by the final stage, with the next seeds; they stop once the target has held
+    added: tuple[Score, ...] = ()  # final runs with the next seeds, which stop once the target has held
 
     @property
     def reported(self) -> tuple[Score, ...]:

@@ -39,13 +39,14 @@ def compare(
     a run that never reaches the target, for whatever reason, counts as infinite; `success_rate`, the share of runs that
     reach it; `updates_to_target`, also a median over all runs. Against `reference`, in pairs of equal seeds:
     `te_target`, temporal efficiency by the first definition, the ratio of median times; `te_area`, by the second, the
-    geometric mean over finished runs; `difference` of final values and its `p_value` (see
-    `statistics.paired_difference`); `se_target`, statistical efficiency, the ratio of median updates.
+    geometric mean over finished runs; `difference` of final values and its `verdict`, which from six seeds on is
+    ahead, behind, level or open; `se_target`, statistical efficiency, the ratio of median updates.
     `implicit_momentum` where runs on an analytic function have it (see `metrics.momentum`). Then means over seeds of
     numbers in `summary.json`. `NAME_low` and `NAME_high` are the ends of the 95 % confidence interval of column NAME,
     from order statistics for medians and by Student otherwise; NaN where not available, see `metrics.statistics`.
-    Verdicts rest on `time_to_hold_s`, the median time t from which the target holds until 1.5 t, which is infinite
-    for a run that explodes and ends on the wrong side of the target; it may be late by `time_resolution_s`.
+    Verdicts rest on `time_to_hold_s`, the median time t from which the target holds up to the first
+    evaluation at or after 1.5 t. It is infinite for a run that explodes and ends on the wrong side of the target, and
+    it may be late by `time_resolution_s`.
     `lost_target` is true if at least half of the seeds reached the target, but have not held it. `hold_rate` is the
     share of seeds that hold it. `health` is converged, still improving, past its best, unstable, learnt nothing or
     no verdict. `updates_to_hold`, `bytes_to_hold` and the like are the other costs until that time.

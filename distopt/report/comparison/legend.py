@@ -19,7 +19,7 @@ from distopt.report.answer.statements import list_statements
 from distopt.report.columns import NEED_TARGET, Unit, find_unit
 from distopt.report.labels import Names
 
-FELL_BACK = "*"  # after the label of a row that holds the target later than it first reached it, or never
+FELL_BACK = "*"  # after the label of a row that holds the target later than it first reached it, or ends short of it
 
 
 def list_table_caveats(comparison: Comparison, shown: Sequence[pd.DataFrame], names: Names) -> list[str]:
@@ -45,12 +45,12 @@ def explain_table(group: Group, rows: pd.DataFrame, shown: pd.DataFrame, names: 
 
 
 def _explain_sweep(group: Group, rows: pd.DataFrame, shown: pd.DataFrame) -> list[str]:
-    holding = f"time to hold: the first t from which the target holds until {HOLD:g} t, unless the run then explodes"
+    holding = f"time to hold: the first t from which the target holds up to an evaluation at {HOLD:g} t or later"
     return [
         group.name,
         "; ".join([_describe_target(rows), *_explain_ratios(group, rows, shown)]),
         "; ".join(_explain_statistics(shown)),
-        holding if HELD in shown else "",
+        f"{holding}, unless the run explodes" if HELD in shown else "",
         f"{FELL_BACK} fell back after it first reached the target" if _find_fallbacks(rows, shown).any() else "",
         *explain_short_names(group.runs),
     ]
@@ -63,7 +63,10 @@ def mark_fallbacks(rows: pd.DataFrame, shown: pd.DataFrame) -> pd.DataFrame:
 
 
 def _find_fallbacks(rows: pd.DataFrame, shown: pd.DataFrame) -> "pd.Series[bool]":
-    return (rows[HELD] > rows["time_to_target_s"]) & bool(shown.columns.isin(NEED_TARGET).any())
+    holds_later = rows[HELD] > rows["time_to_target_s"]
+    is_above, is_below = rows["final"] > rows["target"], rows["final"] < rows["target"]
+    ends_short = np.isfinite(rows[HELD]) & is_above.where(rows["better"] == "lower", is_below)
+    return (holds_later | ends_short) & bool(shown.columns.isin(NEED_TARGET).any())
 
 
 def name_reference(group: Group, rows: pd.DataFrame) -> str:
@@ -89,7 +92,7 @@ def _explain_ratios(group: Group, rows: pd.DataFrame, shown: pd.DataFrame) -> li
         terms.append("TE: temporal efficiency")
     if "se_target" in shown:
         terms.append("SE: statistical efficiency")
-    if not terms and ("difference" in shown or "p_value" in shown):
+    if not terms and ("difference" in shown or "verdict" in shown):
         terms.append("difference: gain")
     return [f"{', '.join(terms)} {name_reference(group, rows)}"] if terms else []
 
@@ -100,6 +103,4 @@ def _explain_statistics(shown: pd.DataFrame) -> list[str]:
     parts = ["n: seeds"] if "seeds" in shown else []
     if signs:
         parts.append(f"{signs}: 95 % confidence intervals over seeds")
-    if "p_value" in shown:
-        parts.append("p: of a t-test, paired by seed")
     return parts

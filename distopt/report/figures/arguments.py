@@ -8,13 +8,13 @@ from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.comparison.varied import find_setting, name_setting, read_varied_settings
 from distopt.errors import ResultsError
 from distopt.report.comparison.compare import stored_split
-from distopt.report.figures.curves import is_score
 from distopt.report.figures.headings import Drawings, collect_headings
 from distopt.report.figures.looks import choose_palette
 from distopt.report.figures.options import Options, current, using
 from distopt.report.figures.style import COLUMN, PAGE, styled
 from distopt.report.labels import choose_names, own_labels
 from distopt.schema.costs import AXES
+from distopt.tasks.metric_names import is_score
 
 INCHES = (2.5, 20)  # the range of widths
 

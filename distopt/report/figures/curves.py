@@ -39,11 +39,11 @@ from distopt.report.figures.style import (
 )
 from distopt.runs.results import Run
 from distopt.schema.costs import Axis
+from distopt.tasks.metric_names import is_score
 
 THICK: dict[str, Any] = {"linewidth": 1.9, "markersize": 4}
 LINES = ("-", "--")
 PROGRESS = ("update", "time_s", "samples", "split")  # the columns of evaluations that are no metrics
-SCORES = ("accuracy", "auc", "f1", "r2", "ndcg_at_10", "hit_at_10")  # metrics whose best value is 1
 
 
 class Target(NamedTuple):
@@ -166,11 +166,6 @@ def _lay_out(metrics: int, workloads: int, labels: Sequence[str]) -> tuple[Figur
     for unused in grid[:, workloads:].flat:
         unused.remove()
     return figure, list(grid[:, :workloads].flat)
-
-
-def is_score(metric: str) -> bool:
-    """Return whether the best value of a metric is 1."""
-    return split_prefix(metric)[1] in SCORES
 
 
 def _choose_panels(runs: Sequence[Run], names: Sequence[str] | None, x: Axis) -> dict[Metric, list[str]]:

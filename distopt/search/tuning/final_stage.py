@@ -18,7 +18,7 @@ Extend = Callable[[Sequence[tuple[Task, Tuned, int]]], Sequence[Tuned]]  # calls
 
 
 def add_runs(task: Task, tuned: Tuned, count: int, console: Console) -> Tuned:
-    """Return a search with further final runs, which stop once the target has held."""
+    """Return a search with further final runs, which stop once a target has held."""
     return Search(task, console).add_final_runs(tuned, count)
 
 
@@ -47,7 +47,7 @@ def add_seeds(contests: Sequence[Contest], extend: Extend) -> list[list[Tuned]]:
         calls = [(tasks[key], searches[key], min(count, affordable)) for key, count in missing.items()]
         current_progress().expect(sum(count for _, _, count in calls))
         for key, extended in zip(missing, extend(calls), strict=True):
-            unspent -= sum(map(measure_run, extended.added[len(searches[key].added) :]))
+            unspent -= sum(map(measure_run, extended.reported[len(searches[key].reported) :]))
             searches[key] = extended
 
 

@@ -112,7 +112,7 @@ def test_intervals_over_seeds(tmp_path):
     low, high = stats.t.interval(0.95, 5, finals.mean(), stats.sem(finals))
     assert (agn["final_low"], agn["final_high"]) == pytest.approx((low, high))
     test = stats.ttest_rel(finals, 10 * np.array(slopes["adag"]))
-    assert (agn["difference"], agn["p_value"]) == pytest.approx((0.18, test.pvalue))
+    assert (agn["difference"], agn["verdict"]) == (pytest.approx(0.18), "ahead")
     assert agn["difference_low"] == pytest.approx(test.confidence_interval().low)
     logs = np.log(np.array(slopes["agn"]) / np.array(slopes["adag"]))
     ends = np.exp(stats.t.interval(0.95, 5, logs.mean(), stats.sem(logs)))
@@ -121,11 +121,29 @@ def test_intervals_over_seeds(tmp_path):
     assert agn["time_to_target_s_low"] <= agn["time_to_target_s"] <= agn["time_to_target_s_high"]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("gaps", "verdict", "of_reference"),
+    [
+        ([0.01] * 6, "ahead", "behind"),
+        ([0.01] * 5, None, None),
+        ([0.02, 0.02, 0.02, 0.02, 0.02, -0.001], "open", "open"),
+        ([1e-4, 1e-4, 1e-4, -1e-4, -1e-4, 0], "level", "level"),
+    ],
+)
+def test_a_difference_gets_the_verdict_of_the_ranking(tmp_path, gaps, verdict, of_reference):
+    slopes = np.linspace(0.05, 0.06, len(gaps))
+    folder = make(tmp_path, {"agn": list(slopes + gaps), "adag": list(slopes)})
+    for reference, other, expected in (("adag", "agn", verdict), ("agn", "adag", of_reference)):
+        found = compare([folder], reference=reference).set_index("configuration")["verdict"]
+        assert found.dropna().to_dict() == ({other: expected} if expected else {})
+
+
 def test_a_single_seed_has_no_interval(tmp_path):
     rows = compare([make(tmp_path, {"agn": [0.08], "adag": [0.04]})])
     ends = [column for column in rows if column.endswith(("_low", "_high"))]
     assert len(ends) == 30
-    assert rows[[*ends, "p_value"]].isna().all(axis=None)
+    assert rows[[*ends, "verdict"]].isna().all(axis=None)
     assert rows["final"].notna().all()
 
 
@@ -136,7 +154,7 @@ def test_different_seeds_are_compared_without_an_interval(tmp_path):
         folders.write(tmp_path / str(seed), settings=folders.config(seed=seed), eval_rows=straight(0.04))
     agn = compare([tmp_path], reference="adag").set_index("configuration").loc["agn"]
     assert agn["te_area"] == pytest.approx(np.sqrt(2 * 1.75))
-    assert np.isnan(agn[["te_area_low", "te_target_low", "difference", "p_value"]].astype(float)).all()
+    assert np.isnan(agn[["te_area_low", "te_target_low", "difference"]].astype(float)).all()
 
 
 @pytest.mark.slow

@@ -72,11 +72,36 @@ def test_profile_without_a_shared_workload_is_empty(tmp_path):
 
 @pytest.mark.slow
 def test_sensitivity_counts_what_is_close_to_the_best(tmp_path):
-    finals = {(0.1, 10): 1.0, (0.1, 20): 0.996, (0.01, 10): 0.991, (0.01, 20): 0.5}
+    finals = {(0.1, 10): 0.9, (0.1, 20): 0.896, (0.01, 10): 0.8, (0.01, 20): 0.79}
     plan = {("adag", 4, window, rate): (1.0, final) for (rate, window), final in finals.items()}
     (row,) = grid(tmp_path, plan).sensitivity.to_dict("records")
-    assert (row["settings"], row["best"], row["best_setting"]) == (4, 1.0, "learning_rate=0.1 window=10")
-    assert [row[f"within_{x}"] for x in (0.005, 0.01, 0.05)] == [0.5, 0.75, 0.75]
+    assert (row["settings"], row["best"], row["best_setting"]) == (4, 0.9, "learning_rate=0.1 window=10")
+    assert [row[f"within_{x}"] for x in (0.01, 0.05, 0.25, 1)] == [0.25, 0.5, 0.5, 0.75], "of the error 0.1"
+
+
+def write_losses(folder, name, by_rate, workers=4):
+    for rate, losses in by_rate.items():
+        for seed, loss in enumerate(losses):
+            settings = folders.config(name, seed=seed, workers=workers, local={"name": "sgd", "learning_rate": rate})
+            evals = folders.evals(points=2).assign(loss=np.repeat([9.0, loss], 2))
+            folders.write(folder / f"{name}-{workers}-{rate}-{seed}", settings=settings, eval_rows=evals)
+
+
+def read_shares(folder, tolerance):
+    table = compare_runs([load(each) for each in folder.iterdir()], metric="loss").sensitivity
+    return {(row["optimizer"], row["grid"]): row[f"within_{tolerance}"] for row in table.to_dict("records")}
+
+
+def test_a_method_that_is_bad_everywhere_is_not_robust(tmp_path):
+    write_losses(tmp_path, "agn", {0.1: [1.0], 0.2: [3.0]})
+    write_losses(tmp_path, "adag", {0.1: [5.0], 0.2: [5.0]})
+    write_losses(tmp_path, "adag", {0.1: [5.0], 0.2: [6.0]}, workers=8)
+    assert read_shares(tmp_path, 1) == {("agn", ""): 0.5, ("adag", "workers=4"): 0, ("adag", "workers=8"): 1}
+
+
+def test_a_setting_within_the_noise_of_the_best_is_close_by_every_tolerance(tmp_path):
+    write_losses(tmp_path, "agn", {0.1: [0.9, 1.0, 1.1], 0.2: [1.19] * 3, 0.4: [1.21] * 3})
+    assert read_shares(tmp_path, 0.01) == {("agn", ""): pytest.approx(2 / 3)}
 
 
 def test_a_setting_whose_runs_all_diverged_is_not_the_best(tmp_path):

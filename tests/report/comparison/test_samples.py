@@ -79,7 +79,7 @@ def test_repetitions_on_the_wall_clock_enter_intervals_as_the_mean_of_their_seed
     assert adag["difference"] == pytest.approx(-0.1)
     one_seed = compare_runs([run for run in load_all([tmp_path])[0] if run.seed == 0], reference="agn").rows
     assert one_seed["final_low"].isna().all()
-    assert one_seed["p_value"].isna().all()
+    assert one_seed["verdict"].isna().all()
     shares = compare_runs(load_all([tmp_path])[0], target=0.85, reference="agn").rows.set_index("configuration")
     assert shares.loc["agn", "success_rate"] == pytest.approx((1 / 3 + 1) / 2)
 

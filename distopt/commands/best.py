@@ -50,7 +50,7 @@ def render_best(
     from distopt.report.answer.caveats import add_voiding_caveats, list_caveats, list_details
     from distopt.report.answer.printed import render_latex
     from distopt.report.answer.statements import list_statements
-    from distopt.report.answer.table import format_ranking, list_headings, list_settings, tabulate_ranking
+    from distopt.report.answer.table import format_ranking, list_headings, list_settings, tabulate_ranking, turn_curve
     from distopt.report.labels import choose_names
     from distopt.report.table import BOLD, WIDTH, records, render
 
@@ -72,7 +72,7 @@ def render_best(
         rows = records(tabulate_ranking(ranking, quantity))
         return json.dumps({"quantity": quantity, "caption": caption, "notes": notes, "rows": rows}, indent=1) + "\n"
 
-    table = format_ranking(ranking, names)
+    table = turn_curve(format_ranking(ranking, names), ranking, names)
     bullet = "- " if format == "markdown" else ""
     below = "".join(f"{bullet}{remarks(format, [note], WIDTH)}\n" for note in notes)
     if format == "latex":

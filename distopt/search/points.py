@@ -10,6 +10,7 @@ from distopt.config import request
 from distopt.errors import ConfigError, listed
 from distopt.schema import Affects, affects, is_searchable
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
+from distopt.search.tuning import settings
 
 BY = "by"
 MOST_KEYS, MOST_VALUES = 2, 100
@@ -71,6 +72,8 @@ def _gives_curve(key: str) -> bool:
 def _check_named_key(key: str, overrides: Overrides, lists: Overrides) -> None:
     if key in REFUSED:
         raise ConfigError(f"{BY}={key}: {REFUSED[key]}")
+    if key in settings.CHECKS:
+        raise ConfigError(f"{BY}={key}: belongs to the tuning, and not to its runs; tune with each {key} by itself")
     if key in lists and not _gives_curve(key):
         raise ConfigError(f"{BY}={key}: all are tuned on the same {key}; give one, and name another setting")
     if key in lists:
@@ -89,7 +92,7 @@ def _read_list(key: str, text: str) -> dict[str, str]:
     if not 0 < len(spellings) <= MOST_VALUES:
         example = f"{key}={EXAMPLES.get(key, 'A,B,C')}"
         raise ConfigError(f"{key}={text}: give a list of up to {MOST_VALUES}, such as {example}")
-    unquoted = [spelling.strip("'\"") for spelling in spellings]
+    unquoted = [re.sub(r"\\(.)", r"\1", spelling.strip("'\"")) for spelling in spellings]
     common_folder = os.path.commonprefix(unquoted).rpartition("/")[0] + "/"  # noqa: RUF071 - values may be no paths
     by_value = {}
     for plain, spelling in zip(unquoted, spellings, strict=True):

@@ -2,61 +2,74 @@
 
 import math
 from collections.abc import Iterator, Sequence
+from itertools import groupby
 
-from distopt.analysis.evidence import MARGIN, Setback
-from distopt.analysis.findings import KINDS, Effect, name_kind
+from distopt.analysis.evidence import Setback
+from distopt.analysis.labels import find_label
 from distopt.analysis.pairs import list_pairs
 from distopt.analysis.standings import Measure, Place, Standings
 from distopt.analysis.verdicts import Verdict
+from distopt.report.answer.curve_statements import describe_curve, rank_points
+from distopt.report.answer.verdict_words import (
+    NAMED,
+    SETBACKS,
+    describe_ends,
+    describe_special_cases,
+    format_margin,
+    format_range,
+    format_size,
+    list_distinct_leaders,
+    list_rivals,
+    name_factor,
+    name_side,
+    qualify_verdicts,
+    suggest_evidence,
+)
 from distopt.report.answer.wording import join_clauses, join_names, name_workload
 from distopt.report.decimals import format_means, format_medians
 from distopt.report.labels import Names
 from distopt.schema.costs import COSTS, TIME
 
-NAMED = 4  # contenders whose gaps a statement gives one by one
-#: what is said of one contender, and of several
-SETBACKS = {
-    Setback.PARTLY_DIVERGED: ("diverges with some seeds", "diverge with some seeds"),
-    Setback.PARTLY_MISSED: ("misses the target in too many runs", "miss the target in too many runs"),
-    Setback.MISSED: ("misses the target", "miss the target"),
-    Setback.DIVERGED: ("diverges", "diverge"),
-    Setback.NO_RESULT: ("has runs without a result", "have runs without a result"),
-    Setback.SILENT: ("sends nothing, and is not ranked", "send nothing, and are not ranked"),
-}
+FEWEST_POINTS = 3  # of a curve that gets one statement; fewer get one each
 
 
 def list_statements(workloads: Sequence[Standings], names: Names) -> list[str]:
-    """Return the statement on each workload of which there is something to say."""
+    """Return the statement on each tuned curve, and on each other workload of which there is something to say."""
     statements = []
-    for standings in workloads:
-        if statement := describe_standings(standings, names):
-            workload = name_workload(standings, names) if len(workloads) > 1 else ""
-            statements.append(f"{workload}: {statement}" if workload else statement)
+    for _, members in groupby(workloads, key=_identify_curve):
+        statements += _describe_together(list(members), names, has_others=len(workloads) > 1)
     return statements
+
+
+def _identify_curve(standings: Standings) -> object:
+    """Return what the points of one curve have in common; any other workload has nothing in common with another."""
+    return find_label(standings.workload).omit_settings(standings.point) if standings.point else id(standings)
+
+
+def _describe_together(workloads: Sequence[Standings], names: Names, *, has_others: bool) -> list[str]:
+    first = workloads[0]
+    tuning = names.name_heading(find_label(first.workload).omit_settings(first.point))
+    contenders = {place.name for standings in workloads for place in standings.places}
+    if len(workloads) > 1 and len(contenders) == 1:
+        statements = [(tuning, describe_standings(rank_points(workloads), names))]
+    elif len(workloads) >= FEWEST_POINTS:
+        statements = [(tuning, line) for line in describe_curve(workloads, names)]
+    else:
+        statements = [(name_workload(each, names), describe_standings(each, names)) for each in workloads]
+    return [f"{title}: {words}" if title and has_others else words for title, words in statements if words]
 
 
 def describe_standings(standings: Standings, names: Names) -> str:
     """Return the statement on one workload; empty for a single contender with a result."""
     sentences = describe_top(standings, names)
-    if still_open := _list_rivals(standings, Verdict.OPEN):
-        sentences[-1] += f"; {_suggest_evidence(still_open, standings.measure)}"
+    if still_open := list_rivals(standings, Verdict.OPEN):
+        sentences[-1] += f"; {suggest_evidence(still_open, standings.measure)}"
     for verdict, heading in ((Verdict.BEHIND, "Behind"), (Verdict.UNTESTED, "Too few seeds for a verdict")):
-        if rivals := _list_rivals(standings, verdict):
+        if rivals := list_rivals(standings, verdict):
             sentences.append(f"{heading}: {_describe_gaps(rivals, standings.measure, names)}")
     sentences += _describe_setbacks(standings, names)
-    sentences += _qualify_verdicts(standings)
+    sentences += qualify_verdicts(standings)
     return " ".join(f"{sentence}." for sentence in sentences)
-
-
-def _qualify_verdicts(standings: Standings) -> Iterator[str]:
-    """Yield what keeps a reader from taking the verdicts at face value, if a finding contradicts them."""
-    if not (standings.is_contested and standings.leaders):
-        return
-    kinds = set(map(name_kind, standings.findings))
-    if any(KINDS[kind].effect is Effect.VOIDS for kind in kinds):
-        yield "But a caveat voids this ranking"
-    elif "replicas" in kinds:
-        yield "But that holds for the average of the workers' models, and not for their own"
 
 
 def describe_top(standings: Standings, names: Names) -> list[str]:
@@ -64,12 +77,11 @@ def describe_top(standings: Standings, names: Names) -> list[str]:
     sentences = []
     if standings.is_contested and standings.leaders:
         sentences.append(_describe_lead(standings, names))
-        sentences += _describe_special_cases(standings, names)
-    if level := _list_rivals(standings, Verdict.LEVEL):
-        margin = f"{max(place.gap.margin for place in level):.2g}"
-        margin = f"{100 * (MARGIN - 1):.0f} %" if standings.measure.is_timed else margin
+        sentences += describe_special_cases(standings, names)
+    if level := list_rivals(standings, Verdict.LEVEL):
+        margin = format_margin(level, standings.measure)
         sentences.append(f"Level, within {margin}: {_name_rivals(level, standings.measure, names)}")
-    if still_open := _list_rivals(standings, Verdict.OPEN):
+    if still_open := list_rivals(standings, Verdict.OPEN):
         measure = standings.measure
         quality = "be as good" if not measure.is_timed else "be as fast"
         if measure.is_timed and measure.axis != TIME:
@@ -78,61 +90,16 @@ def describe_top(standings: Standings, names: Names) -> list[str]:
     return sentences
 
 
-def _suggest_evidence(places: Sequence[Place], measure: Measure) -> str:
-    """Return what may decide open verdicts: the seeds with which their present differences would, if any do."""
-    searches = places[0].entry.selection.searches
-    if not places[0].entry.seeds:  # pooled over workloads
-        return "more seeds may decide"
-    if seeds := max(place.gap.deciding_pairs for place in places) // max(searches, 1):
-        return f"final_seeds={seeds} may decide" if searches else f"{seeds} seeds may decide"
-    if searches:
-        return "more trials may decide, but hardly more seeds"
-    return f"more {'evaluations' if measure.is_timed else 'seeds'} may decide"
-
-
-def _name_factor(measure: Measure) -> tuple[str, str]:
-    """Return the words around a ratio of costs, as in `take 2.1 times as long`."""
-    return ("take", "as long") if measure.axis == TIME else ("need", f"as many {COSTS[measure.axis].noun}")
-
-
-def _list_rivals(standings: Standings, verdict: Verdict) -> list[Place]:
-    """Return the places after the leaders that have a result, and some verdict."""
-    others = [place for place in standings.places if not place.is_leader and not place.estimate.setback]
-    return [place for place in others if place.gap.verdict is verdict]
-
-
 def _describe_lead(standings: Standings, names: Names) -> str:
-    distinct = _list_distinct_leaders(standings)
+    distinct = list_distinct_leaders(standings)
     verb = "wins" if standings.winner else "leads" if len(distinct) == 1 else "are tied"
     return f"{_name_places(distinct, names)} {verb}"
 
 
-def _list_distinct_leaders(standings: Standings) -> list[Place]:
-    """Return the leaders. One whose setting makes it another leader is that method, and not tied with it."""
-    leaders = standings.leaders
-    return [place for place in leaders if not any(place.reduces_to(other) for other in leaders)] or leaders
-
-
-def _describe_special_cases(standings: Standings, names: Names) -> Iterator[str]:
-    """Yield who adds nothing to a special case that it contains."""
-    first = standings.places[0]
-    containers: dict[str, list[str]] = {}
-    for place in standings.places[1:]:
-        if place.gap.verdict is Verdict.SPECIAL_CASE and not place.estimate.setback:
-            container, simpler = (first, place) if first.reduces_to(place) else (place, first)
-            containers.setdefault(simpler.name, []).append(container.name)
-    for simpler_name, labels in containers.items():
-        subject = join_names([names.name_in_sentence(label, is_first=i == 0) for i, label in enumerate(labels)])
-        verb = "adds" if len(labels) == 1 else "add"
-        yield f"{subject} {verb} nothing to {names.name_contender(simpler_name, in_sentence=True)}"
-
-
 def _describe_gaps(places: Sequence[Place], measure: Measure, names: Names) -> str:
-    verb, extent = _name_factor(measure)
+    verb, extent = name_factor(measure)
     if len(places) > NAMED:
-        least, *_, most = sorted(places, key=lambda place: abs(place.gap.interval.value))
-        sizes = f"{_format_size(least, measure)} to {_format_size(most, measure)}"
-        gaps = f"{verb} {sizes} times {extent}" if measure.is_timed else f"end {sizes} {_name_side(most)}"
+        gaps = f"{verb if measure.is_timed else 'end'} {format_range(places, measure)}"
         return f"{_name_places(places, names, in_sentence=True)} {gaps}"
     first, *others = places
     gap = _format_gap(first, measure)
@@ -164,28 +131,12 @@ def list_pair_verdicts(workloads: Sequence[Standings], names: Names) -> Iterator
 
 def _format_gap(place: Place, measure: Measure) -> str:
     """Return `2.1 times`, or a difference with its interval, such as `0.020 ± 0.004 lower`."""
-    gap, size = place.gap.interval, _format_size(place, measure)
+    gap, size = place.gap.interval, format_size(place, measure)
     if measure.is_timed:
         return f"{size} times"
     if math.isfinite(gap.low):
         (size,) = format_means([gap._replace(value=abs(gap.value))])
-    return f"{size} {_name_side(place)}"
-
-
-def _format_size(place: Place, measure: Measure) -> str:
-    """Return the size of a gap with about two digits."""
-    size = abs(place.gap.interval.value)
-    if math.isinf(size):
-        return "∞"
-    if 10 <= size < 1e6:
-        return f"{size:,.0f}"
-    if not measure.is_timed:
-        return f"{size:.2g}"
-    return f"{size:.2f}" if size < 1.1 else f"{size:.1f}"
-
-
-def _name_side(place: Place) -> str:
-    return "higher" if place.gap.interval.value > 0 else "lower"
+    return f"{size} {name_side(place)}"
 
 
 def _describe_setbacks(standings: Standings, names: Names) -> Iterator[str]:
@@ -201,7 +152,7 @@ def _describe_setbacks(standings: Standings, names: Names) -> Iterator[str]:
             else:
                 without_value.append(place)
         if with_value and target is not None:
-            yield f"{_name_setback(with_value, setback, names)}, ending at {_describe_ends(with_value, target)}"
+            yield f"{_name_setback(with_value, setback, names)}, ending at {describe_ends(with_value, target)}"
         if without_value:
             yield _name_setback(without_value, setback, names)
 
@@ -209,22 +160,6 @@ def _describe_setbacks(standings: Standings, names: Names) -> Iterator[str]:
 def _name_setback(places: Sequence[Place], setback: Setback, names: Names) -> str:
     singular, plural = SETBACKS[setback]
     return f"{_name_places(places, names)} {singular if len(places) == 1 else plural}"
-
-
-def _describe_ends(places: Sequence[Place], target: float) -> str:
-    finals = [place.entry.final for place in places]
-    if len(finals) > NAMED:
-        return f"{_format_end(min(finals), target)} to {_format_end(max(finals), target)}"
-    return join_names([_format_end(final, target) for final in finals])
-
-
-def _format_end(final: float, target: float) -> str:
-    """Return a final value with three digits, or with as many as keep it on its side of the target."""
-    for digits in range(3, 9):
-        text = f"{final:.{digits}g}"
-        if (float(text) - target) * (final - target) > 0:
-            return text
-    return f"{final:.3g}"
 
 
 def _name_places(places: Sequence[Place], names: Names, *, in_sentence: bool = False) -> str:

@@ -8,6 +8,7 @@ import numpy.typing as npt
 import pandas as pd
 from matplotlib.axes import Axes
 from matplotlib.image import AxesImage
+from pandas.api.types import is_string_dtype
 
 from distopt.analysis.comparison.grid import Profiles, over_grid, split_by_workload, tabulate
 from distopt.analysis.comparison.grouping import Configuration, Group
@@ -80,18 +81,22 @@ def grid_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     tables, in_range, decades = _tabulate_finals(group, rows)
     if not tables:
         return None
-    text = _text(rows, decades)
     every = np.concatenate([table.to_numpy().ravel() for table in in_range.values()])
-    finite = every[np.isfinite(every)]
-    limits = (float(finite.min()), float(finite.max())) if finite.size else (0.0, 1.0)
-    figure, panels = _panels(len(tables), next(iter(tables.values())).shape)
-    for axes, (optimizer, table) in zip(panels, tables.items(), strict=True):
-        image = _draw(axes, table.to_numpy(), *_labels(table), text, limits, "YlGnBu")
-        axes.set_title(wrap(optimizer), loc="left")
-    _bar(figure, image, panels, text if decades else "{:.3g}".format)
+    figure, _ = draw_maps(tables, every[np.isfinite(every)], _text(rows, decades), "YlGnBu")
     figure.suptitle(f"final {rows['metric'].iloc[0]}, mean over runs", fontsize=9)
     add_caption(figure, group.configurations)
     return figure
+
+
+def draw_maps(tables: Tables, values: Array, text: Callable[[float], str], colors: str) -> tuple[Figure, list[Axes]]:
+    """Draw a heat map for each optimizer, on the one scale that some values span."""
+    limits = (float(values.min()), float(values.max())) if values.size else (0.0, 1.0)
+    figure, panels = _panels(len(tables), next(iter(tables.values())))
+    for axes, (optimizer, table) in zip(panels, tables.items(), strict=True):
+        image = _draw(axes, table.to_numpy(), *_labels(table), text, limits, colors)
+        axes.set_title(wrap(optimizer), loc="left")
+    _bar(figure, image, panels, text)
+    return figure, panels
 
 
 def difference_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
@@ -107,7 +112,7 @@ def difference_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
         return None
     base = named[0] if named else next(iter(tables))
     others = {name: table - tables[base] for name, table in tables.items() if name != base}
-    figure, panels = _panels(len(others), tables[base].shape)
+    figure, panels = _panels(len(others), tables[base])
     colors = "PuOr" if rows["better"].iloc[0] == "lower" else "PuOr_r"
     span = _span(np.stack([in_range[name] - in_range[base] for name in others]), at_least=1e-3)
     text = _text(rows, decades, "" if decades else "+")
@@ -122,7 +127,8 @@ def difference_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
 
 def _tabulate_finals(group: Group, rows: pd.DataFrame) -> tuple[Tables, Tables, bool]:
     """Return the final values over the grid, those that set the colour scale, and whether both are in decades."""
-    tables = over_grid(group, rows)
+    axes = {"index": "workers", "columns": "window (local steps)"}
+    tables = {name: table.rename_axis(**axes) for name, table in over_grid(group, rows).items()}
     low, high = find_row_limits(group.configurations, rows)
     in_range = {name: table.where((table >= low) & (table <= high)) for name, table in tables.items()}
     values = np.concatenate([[], *(table.to_numpy(float).ravel() for table in in_range.values())])
@@ -205,25 +211,26 @@ def _draw(
     return image
 
 
-def _panels(count: int, shape: tuple[int, int]) -> tuple[Figure, list[Axes]]:
-    """Return a figure with `count` panels of shape (workers, windows), side by side, at most three in a row."""
+def _panels(count: int, table: pd.DataFrame) -> tuple[Figure, list[Axes]]:
+    """Return a figure with `count` panels for such a table, side by side, at most three in a row."""
     columns = max(1, min(3, count, int(wide(PAGE) / 2.2)))
     rows = -(-count // columns)
     width = wide(COLUMN if count == 1 else PAGE)
-    figure = Figure(figsize=(width, 0.8 + rows * (0.55 + 0.24 * max(4, shape[0]))), layout="constrained")
+    figure = Figure(figsize=(width, 0.8 + rows * (0.55 + 0.24 * max(4, len(table)))), layout="constrained")
     grid = figure.subplots(rows, columns, squeeze=False, sharex=True, sharey=True)
     for axes in grid.ravel()[count:]:
         axes.remove()
     for axes in grid[:, 0]:
-        axes.set_ylabel("workers")
+        axes.set_ylabel(str(table.index.name))
     for axes in grid.ravel()[max(0, count - columns) : count]:
-        axes.set_xlabel("window (local steps)")
+        axes.set_xlabel(str(table.columns.name))
         axes.xaxis.set_tick_params(labelbottom=True)
     return figure, list(grid.ravel()[:count])
 
 
 def _labels(table: pd.DataFrame) -> tuple[list[str], list[str]]:
-    return tabulate(table.columns), tabulate(table.index)
+    across, down = (list(axis) if is_string_dtype(axis) else tabulate(axis) for axis in (table.columns, table.index))
+    return across, down
 
 
 def _span(values: Array, at_least: float) -> float:

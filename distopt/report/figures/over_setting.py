@@ -39,6 +39,7 @@ from distopt.report.figures.ticks import label_logarithmic
 from distopt.schema.costs import COSTS
 
 TIME = "time_to_target_s"
+TICK_LETTERS = 44  # that fit side by side below a panel
 TICK_GAP = 0.12  # of an axis: the least distance between the labels of two values
 
 
@@ -94,9 +95,17 @@ def select_best(points: pd.DataFrame) -> pd.DataFrame:
 def draw_over_setting(
     panels: Sequence[Panel], result: Result, configurations: Sequence[Configuration], notes: Sequence[str] = ()
 ) -> Figure | None:
-    """Draw panels that share their vertical axis; None if no point has a value or missed its target."""
+    """Draw panels with their caption, and without the outliers of the result; see `draw_panels`."""
     if not current().ylim:
         panels = [_hide_outliers(panel, result.limits) for panel in panels]
+    if figure := draw_panels(panels, result):
+        marks = explain_marks(pd.concat([panel.points for panel in panels]), result)
+        add_caption(figure, configurations, " · ".join([*marks, *notes]))
+    return figure
+
+
+def draw_panels(panels: Sequence[Panel], result: Result) -> Figure | None:
+    """Draw panels that share their vertical axis; None if no point has a value or missed its target."""
     points = pd.concat([panel.points for panel in panels])
     if points["value"].isna().all():
         return None
@@ -121,7 +130,6 @@ def draw_over_setting(
         for line, look in looks.items()
     ]
     add_legend(figure, entries)
-    add_caption(figure, configurations, " · ".join([*_explain_marks(points, result), *notes]))
     return figure
 
 
@@ -163,9 +171,10 @@ def _draw_panel(axes: Axes, panel: Panel, looks: dict[str, Look], result: Result
     if is_numeric:
         _format_numbers(axes, np.unique(points["x"].to_numpy(float)), panel.x_label)
     else:
-        slanted = sum(map(len, words)) > 30
         spell = wrap if panel.x_label == "optimizer" else wrap_heading
-        labels = [spell(word, 24) for word in words]
+        room = TICK_LETTERS // max(1, len(words))
+        slanted = any(len(part) > room for word in words for part in spell(word).split())
+        labels = [spell(word, 24 if slanted else room) for word in words]
         axes.set_xticks(range(len(words)), labels, rotation=30 if slanted else 0, ha="right" if slanted else "center")
         axes.set_xlim(-0.5, len(words) - 0.5)
         axes.grid(visible=False, axis="x")
@@ -228,7 +237,8 @@ def _suits_log_scale(values: Any) -> bool:
     return bool(values[-1] >= 4 * values[0] and logarithmic < linear)
 
 
-def _explain_marks(points: pd.DataFrame, result: Result) -> list[str]:
+def explain_marks(points: pd.DataFrame, result: Result) -> list[str]:
+    """Return the notes of a caption on bars, crosses and absent lines."""
     notes = []
     if points["low"].notna().any():
         notes.append("bars: 95 % intervals")

@@ -22,7 +22,7 @@ from distopt.report.answer.caveats import list_caveats, list_details
 from distopt.report.answer.commands import list_commands
 from distopt.report.answer.screen import Rows, index_rows
 from distopt.report.answer.statements import list_pair_verdicts, list_statements
-from distopt.report.answer.table import TextTable, format_ranking
+from distopt.report.answer.table import TextTable, format_ranking, turn_curve
 from distopt.report.answer.wording import find_shared_cost, name_cost, name_row, name_workload
 from distopt.report.decimals import format_costs
 from distopt.report.figures.plots import plan_first_figures
@@ -64,7 +64,7 @@ def _describe_pools(pools: Sequence[Standings], names: Names) -> dict[str, Any]:
 
 
 def _describe_ranking(ranking: Ranking, names: Names) -> dict[str, Any]:
-    table = format_ranking(ranking, names)
+    table = turn_curve(format_ranking(ranking, names), ranking, names)
     return {
         "question": _ask_question(ranking),
         "statements": list_statements(ranking.workloads, names),

@@ -197,8 +197,10 @@ def test_a_method_goes_through_a_papers_experiments_to_its_archive(tmp_path, mon
     monkeypatch.chdir(tmp_path)
     write_sources(PAPER)
     smaller = ["model=logistic", "epochs=2", "seed=0", "evaluate.points=3", "processes=1"]
+    shorter = ["epochs=2", "trials=1", "final_seeds=1", "compression.share=0.01,0.1", "processes=1"]
     for arguments in commands(PAPER):
-        assert main([*arguments, *smaller] if "-m" in arguments else arguments) == 0, arguments
+        more = smaller if "-m" in arguments else shorter if arguments[0] == "tune" else []
+        assert main([*arguments, *more]) == 0, arguments
     ablation = distopt.compare("results/ablation", metric="loss").set_index("configuration")["final"]
     assert len(ablation) == 5
     assert ablation["averaging"] == pytest.approx(ablation.filter(regex="(?=.*clip=null).*momentum=0( |$)").item())

@@ -29,6 +29,7 @@ settings of the tuning, anywhere among the overrides:
   sampler_seed=0    the seed of the sampler; it shifts the learning rates of the coordinate search
   restarts=1        other starts than the best that get long strides, such as a second inner optimizer
   metric=accuracy   the held-out metric to optimize; default: the task's primary metric
+  by=batch_size     tune at each listed value of this setting, or of two, and draw the result over them
   target=0.9        tune for the time to reach this value; 95% is a share of the reference's best
   cost=bytes        in place of the time: updates, samples, tokens, epochs, bytes or bytes_up
   within=60         give every run so many seconds; reference: the time of its runs at its best setting
@@ -39,7 +40,7 @@ settings of the tuning, anywhere among the overrides:
                     crosses the other ranges in long strides, and refines the best setting
   pruner=halving    prune two thirds of the trials after 1/9 of the budget, and again after 1/3
 
-`workers=4,8,16` and `cluster=wan,stragglers` tune on each of them; worker counts give a scaling figure.
+A list that cannot be searched, such as `workers=4,8,16` or `model.norm=batch,group`, needs no `by`.
 `optimizer.window=5,10,20` and `'local.learning_rate=tag(log,interval(1e-4,1e-1))'` replace a search space.
 `held_out=validation` reports on the half that chose the settings, instead of the test half.
 

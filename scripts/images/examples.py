@@ -47,7 +47,7 @@ EXAMPLES = {
     "exchanges": Example("compression", "results/overlap", "results/overlap/plots/exchanges.png"),
     "crossover": Example("tutorials/choose", "wan cluster.network.collective=ring steps", "advice/crossover.png"),
     "sensitivity": Example("paper", "results/clip", "results/clip/plots/loss_over_optimizer-clip.png"),
-    "bytes": Example("paper", "results/bytes", "results/bytes/plots/convergence_bytes_up.png"),
+    "bytes": Example("paper", "results/bytes", "results/bytes/plots/tradeoff_bytes_up.png"),
     "new_optimizer": Example("tutorials/new-optimizer", "tune", "tuning/plots/scaling.png"),
 }
 

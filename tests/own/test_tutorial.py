@@ -43,7 +43,8 @@ def test_it_ends_with_a_table_a_figure_and_a_report_that_agree(capsys):
     for cell in format_medians([UNKNOWN._replace(value=time) for time in table[TIME]]):
         assert (cell in terminal, cell in latex) == (True, True)
     assert [time for time in times if time not in report] == []
-    lines = {line.get_label(): line for line in distopt.plot("tuning", names="scaling")["scaling"].axes[0].lines}
+    (axes,) = distopt.plot("tuning", names="scaling")["scaling"].axes
+    lines = {bars.get_label(): bars.lines[0] for bars in axes.containers}
     for name, rows in table.groupby("optimizer"):
         np.testing.assert_allclose(lines[name].get_xydata(), rows[["workers", TIME]])
     assert main(plot) == 0

@@ -70,14 +70,15 @@ def test_terminal_and_report_show_them_with_the_audit(result, moved, capsys):
 
 @pytest.mark.slow
 def test_the_scaling_figure_draws_them(result):
-    times, speedups, curves = (
-        {line.get_label(): line for line in axes.lines} for axes in figures([result], names="scaling")["scaling"].axes
-    )
+    drawn = figures([result], names=["scaling", "speedup"])
+    times, speedups = ({bars.get_label(): bars.lines[0] for bars in each.axes[0].containers} for each in drawn.values())
     two, four = result.table.query("optimizer == 'adag'")["time_to_target_s"]
     assert times["adag"].get_xydata().tolist() == [[2, two], [4, four]]
     assert speedups["adag"].get_ydata().tolist() == [1, two / four]
-    assert times["diloco (missed)"].get_xydata().tolist() == [[2, 0.5], [4, 0.5]]
-    assert times["adag"].get_color() == color("adag") == curves["adag (validation)"].get_color()
+    assert "diloco" not in speedups
+    (crosses,) = (line for line in drawn["scaling"].axes[0].lines if line.get_marker() == "x")
+    assert (list(crosses.get_xdata()), crosses.get_color()) == ([2, 4], color("diloco"))
+    assert times["adag"].get_color() == color("adag")
 
 
 @pytest.mark.slow

@@ -179,9 +179,6 @@ def test_the_next_one_takes_the_place_of_a_reference_that_always_diverges(
         (["workers=interval(2,8)"], "workers=interval(2,8): give a list of up to 100, such as workers=4,8,16"),
         (["cluster=wan,van"], "cluster=van: no such choice"),
         (["cluster=wan,stragglers", "launcher=ray"], "only simulation uses a cluster model; set launcher=sim"),
-        (["model=booth,beale"], "model=booth,beale: all are tuned on the same model; give one"),
-        (["cluster.step.cv=0,1"], "cluster.step.cv=0,1: all are tuned on the same cluster.step.cv; give one"),
-        (["stop.updates=6,12"], "stop.updates=6,12: all are tuned on the same stop.updates; give one"),
         (["local.learning_rate=-1,0.1"], "local.learning_rate=-1,0.1: local.learning_rate=-1 must be a number > 0"),
     ],
 )

@@ -230,7 +230,7 @@ class Finals(NamedTuple):
         gap = judge_differences(differences, luck, margin)
         if gap.verdict is Verdict.LEVEL and abs(differences.mean()) >= margin:  # a rank test overlooks a few collapses
             gap = gap._replace(verdict=Verdict.OPEN)
-        paired, _ = subtract_paired(self.units, leader.units)
+        paired = subtract_paired(self.units, leader.units)
         return gap._replace(interval=paired if pairs else UNKNOWN._replace(value=mean - leader_mean), margin=margin)
 
     def judge(self, reference: "Finals") -> str | None:
@@ -259,8 +259,8 @@ def divide_medians(above: BySeed, below: BySeed) -> Interval:
     return UNKNOWN._replace(value=ratio)
 
 
-def subtract_paired(values: BySeed, others: BySeed) -> tuple[Interval, float]:
-    """Return the mean difference over common seeds, and its p-value."""
+def subtract_paired(values: BySeed, others: BySeed) -> Interval:
+    """Return the mean difference over common seeds."""
     common = [seed for seed in values if seed in others]
     return paired_difference([values[seed] for seed in common], [others[seed] for seed in common])
 

@@ -17,7 +17,6 @@ class Unit(Enum):
     SHARE = auto()
     BYTES = auto()
     SPREAD = auto()
-    P_VALUE = auto()
     WORDS = auto()
 
 
@@ -103,8 +102,6 @@ COLUMNS = OF_CONFIGURATIONS | {
     "default": Column("with\ndefaults"),
     "special_case": Column("special\ncase", Unit.WORDS),
     "speed_ratio": Column("times as fast as\nthe reference"),
-    "p_value": Column("p", Unit.P_VALUE),
-    "p_holm": Column("p", Unit.P_VALUE),
     # advice
     "update_s": Column("time per\nupdate (s)"),
     "bytes_per_s": Column("traffic\nper s", Unit.BYTES),

@@ -140,7 +140,7 @@ def with_interval(column: str, row: Mapping[Any, Any]) -> str:
 def text(column: str, value: Any) -> str:
     """Return a value as text.
 
-    Bytes are in B, kB, MB, …, shares in percent, p-values have three decimals, and the rest four digits (spreads two).
+    Bytes are in B, kB, MB, …, shares in percent, and the rest have four digits (spreads two).
     Counts and large numbers have no decimals, and those beyond 10⁹ an exponent. Missing values are a dash.
     """
     if value is None or (isinstance(value, float) and math.isnan(value)):
@@ -161,8 +161,6 @@ def text(column: str, value: Any) -> str:
         return f"{number:.4g}"
     if abs(number) >= 1000 or counts:
         return f"{number:,.0f}"
-    if unit is Unit.P_VALUE:
-        return f"{number:.3f}" if number >= 0.001 else "<0.001"
     return f"{number:.2g}" if unit is Unit.SPREAD else f"{number:#.4g}"
 
 

@@ -69,7 +69,7 @@ def _tabulate_workload(record: Record, reference: str) -> pd.DataFrame:
     for own in record.table.to_dict("records"):
         name = own["optimizer"]
         finals = _list_finals(record, name)
-        difference, _ = subtract_paired(finals, {} if name == reference else _list_finals(record, reference))
+        difference = subtract_paired(finals, {} if name == reference else _list_finals(record, reference))
         row: dict[Any, Any] = {"workload": record.title, "optimizer": name, **UNKNOWN.columns(TIME), **own}
         row |= mean_interval(list(finals.values())).columns("final") | difference.columns("difference")
         row |= {"metric": goal.measure, "better": goal.metric.better, "target": goal.target}

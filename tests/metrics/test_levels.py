@@ -27,12 +27,10 @@ def accuracies(samples, chance, *shape):
 @pytest.mark.parametrize(("samples", "chance"), [(359, 0.9), (359, 0.99), (30, 0.98)])
 def test_means_and_paired_differences_of_accuracies(seeds, samples, chance):
     drawn = accuracies(samples, chance, 2, seeds)
-    differences, p_values = zip(*(statistics.paired_difference(a, b) for a, b in drawn), strict=True)
+    differences = [statistics.paired_difference(a, b) for a, b in drawn]
     assert misses(map(statistics.mean_interval, drawn[:, 0]), chance) <= LEVEL
     assert misses(differences, 0) <= LEVEL
-    assert np.mean(np.array(p_values) < 0.05) <= LEVEL
-    assert np.mean(np.array(p_values) < 0.001) <= 0.004
-    assert np.isfinite(p_values).mean() > 0.4
+    assert np.isfinite([difference.low for difference in differences]).mean() > 0.4
 
 
 @pytest.mark.slow
@@ -67,7 +65,7 @@ def test_implicit_momentum_of_sgd(seeds):
 
 
 @pytest.mark.parametrize("dtype", [np.float32, np.float64])
-def test_seeds_that_differ_by_the_same_samples_give_no_interval_and_no_test(dtype):
-    difference, p_value = statistics.paired_difference(dtype([340, 331]) / 359, dtype([336, 327]) / 359)
+def test_seeds_that_differ_by_the_same_samples_give_no_interval(dtype):
+    difference = statistics.paired_difference(dtype([340, 331]) / 359, dtype([336, 327]) / 359)
     assert difference.value == pytest.approx(4 / 359, rel=1e-4)
-    assert np.isnan([difference.low, difference.high, p_value]).all()
+    assert np.isnan([difference.low, difference.high]).all()

@@ -90,18 +90,17 @@ def test_median_ratio_with_runs_that_never_arrive():
 
 
 def test_paired_difference_against_scipy():
-    interval, p_value = paired_difference(SAMPLE, OTHER)
+    interval = paired_difference(SAMPLE, OTHER)
     reference = stats.ttest_rel(SAMPLE, OTHER)
     ends = reference.confidence_interval()
-    assert p_value == pytest.approx(reference.pvalue, rel=1e-9)
     assert interval == pytest.approx((np.mean(SAMPLE) - np.mean(OTHER), ends.low, ends.high))
 
 
 def test_paired_difference_without_a_spread():
-    assert np.isnan(paired_difference([1, 2], [1, 2])[1])
-    assert np.isnan(paired_difference([2, 3], [1, 2])[1])
-    assert np.isnan(paired_difference([1], [2])[1])
-    assert np.isnan(paired_difference([], [])[0].value)
+    assert np.isnan(paired_difference([1, 2], [1, 2]).low)
+    assert np.isnan(paired_difference([2, 3], [1, 2]).low)
+    assert np.isnan(paired_difference([1], [2]).low)
+    assert np.isnan(paired_difference([], []).value)
 
 
 def test_the_interval_of_a_median_against_tables():

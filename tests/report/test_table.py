@@ -47,7 +47,7 @@ def test_latex_is_escaped():
 
 
 def test_latex_has_signs_of_comparison_in_formulas():
-    assert "$<$0.001" in render(pd.DataFrame({"p_value": [1e-5]}), "latex")
+    assert "$<$0.001" in render(pd.DataFrame({"remark": ["<0.001"]}), "latex")
 
 
 def test_terminal_table_keeps_to_the_width_and_repeats_the_first_column():
@@ -115,8 +115,6 @@ def test_unknown_format():
         ("reference", None, "–"),
         ("success_rate", 0.8, "80 %"),
         ("within_0.05", 1.0, "100 %"),
-        ("p_value", 0.0001, "<0.001"),
-        ("p_value", 0.0312, "0.031"),
         ("seeds", np.int64(3), "3"),
     ],
 )

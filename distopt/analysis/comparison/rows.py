@@ -228,7 +228,7 @@ def against(measured: Measured, base: Measured, target: float) -> dict[str, Any]
     """Return a configuration's columns relative to a reference, over runs paired by seed."""
     times = divide_medians(*(one.count_lasting_costs(target, one.curves) for one in (base, measured)))
     updates = divide_medians(*(one.count_lasting_costs(target, one.updates) for one in (base, measured)))
-    difference, _ = subtract_paired(measured.finals, {} if measured is base else base.finals)
+    difference = subtract_paired(measured.finals, {} if measured is base else base.finals)
     return {
         "reference": str(base.configuration.label),
         **times.columns("te_target"),

@@ -130,3 +130,11 @@ def test_fewer_trials_are_a_finding_that_does_not_speak_against_the_own_win(allo
     for leader, rival in ("ab", "ba"):
         found = [*searches(leader, 10, 10, 10), *searches(rival, 20, 20, 20)]
         assert (verdict(found, TIME, findings)[0] == leader) == (flagged in ([], [leader]))
+
+
+@pytest.mark.parametrize(("seeds", "kinds"), [(6, ["special"]), (3, [])])
+def test_a_loss_to_a_special_case_in_final_values_needs_a_verdict(seeds, kinds):
+    values = [0.9 + 0.001 * seed for seed in range(seeds)]
+    worse = [value - 0.05 - 0.001 * (seed % 2) for seed, value in enumerate(values)]
+    searches = [search("a", *worse, included={"b": WORDS}), search("b", *values)]
+    assert [finding.kind for finding in audit_trials(searches, FINAL, {"a": 1, "b": 1})] == kinds

@@ -7,15 +7,13 @@ from pathlib import Path
 
 from distopt.errors import ResultsError
 from distopt.metrics.convergence import curve
-from distopt.runs.commands import read_commands
 from distopt.runs.health import FEWEST, is_improving
 from distopt.runs.results import Run
 from distopt.runs.unconverged import find_exhausted_budget
 from distopt.schema import BUDGETS, SAMPLE_BUDGETS
-from distopt.schema.choices import packaged
-from distopt.schema.epochs import has_default_budget
 from distopt.schema.overrides import Overrides
-from distopt.schema.spelling import spell_override, unquoted
+from distopt.schema.request import REQUEST
+from distopt.schema.spelling import spell_override
 from distopt.settings import flat
 
 UPDATES = 1_500  # that small models need at usual learning rates, however few samples an epoch has
@@ -39,9 +37,7 @@ def suggest_longer_sweep(runs: Sequence[Run]) -> str | None:
         changes = enlarge_budget(typical)
     except ResultsError:  # a damaged table of commits, which a comparison does not need otherwise
         return None
-    arguments = [argument for command in read_commands(typical.folder)[:1] for argument in command.arguments]
-    given = Overrides.parse([argument for argument in arguments if argument.startswith("output=")])
-    output = _name_longer_folder(Path(unquoted(given.get("output") or packaged("config")["output"])))
+    output = _name_longer_folder(Path(typical.config["output"]))
     return shlex.join([*Overrides(changes).to_args(), spell_override("output", output)])
 
 
@@ -56,7 +52,8 @@ def enlarge_budget(run: Run) -> dict[str, str]:
     """Return the overrides that let a run train for longer; none if it has trained enough."""
     settings = flat(run.config)
     budget = [key for key in SAMPLE_BUDGETS if settings[key] is not None][:1]
-    too_short_to_judge = has_default_budget(settings) and run.status == "done" and 0 < run.summary["updates"] < FEWEST
+    has_default_budget = set(BUDGETS).isdisjoint(run.config[REQUEST])
+    too_short_to_judge = has_default_budget and run.status == "done" and 0 < run.summary["updates"] < FEWEST
     if not is_undertrained(run) and not too_short_to_judge:
         return {}
     factor = _factor(run)

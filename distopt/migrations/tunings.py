@@ -5,13 +5,13 @@ from typing import Any
 
 from distopt.migrations.findings import upgrade_findings
 from distopt.migrations.labels import parse_label
-from distopt.schema import SETTINGS
+from distopt.migrations.settings import estimate_request
+from distopt.schema import GROUPS, SETTINGS
 
 RETIRED = ("clients.legacy", "legacy_kernels")
 LACKING: Mapping[str, Any] = {
     "contents": None,  # up to 0.4; only the final runs have them
     "trials": {},  # up to 0.4
-    "request": {},  # up to 0.10
     "spaces": {},  # up to 0.10
     "titles": {},  # up to 0.11; only the runs have them
     "listed": {},  # up to 0.11, which listed only clusters and workers
@@ -21,11 +21,26 @@ LACKING: Mapping[str, Any] = {
 
 def upgrade_record(stored: Mapping[str, Any]) -> dict[str, Any]:
     """Return an entry of `tuning.json` in today's format."""
-    if "labels" in stored:
-        return {**LACKING, **stored}
+    upgraded = {**LACKING, **stored} if "labels" in stored else {**LACKING, **_upgrade_fields(stored)}
+    if "setups" not in upgraded:
+        upgraded["setups"] = {label["text"]: _estimate_setup(upgraded, label) for label in upgraded["labels"]}
+    return upgraded
+
+
+def _estimate_setup(stored: Mapping[str, Any], label: Mapping[str, Any]) -> list[Any]:
+    """Return a contender's setup as far as the workload tells it; up to 0.11 only the runs have the rest."""
+    workload = stored["workload"]
+    own = dict(stored.get("request", {}))  # of 0.11: the groups `evaluate` and `stop`, which no workload has
+    own |= {f"{group}.name": workload[group] for group in GROUPS if group in workload}
+    if workload.get("dataset.partition") == "key":  # the data gave their number
+        own["workers"] = "null"
+    request = [key for key in estimate_request({**workload, **own}) if key not in GROUPS]
+    return [own, request, label["optimizer"] == "sequential"]
+
+
+def _upgrade_fields(stored: Mapping[str, Any]) -> dict[str, Any]:
     texts = dict.fromkeys(search[0] for search in stored["searches"])
     return {
-        **LACKING,
         **stored,
         "goal": {"axis": "time", **stored["goal"]},
         "workload": {key: value for key, value in stored["workload"].items() if key not in RETIRED},

@@ -18,6 +18,7 @@ TITLED = (
     *(f"{group}.name" for group in ("local", "compression", "fold", "topology", "schedule", "attack", "cluster")),
     PARTITION,
 )
+CLOCKS = {"virtual": "simulated", "wall": "wall clock"}
 _FIELD = re.compile(r"\{(\w+)(%?)\}")
 
 
@@ -41,13 +42,15 @@ def find_title(key: str, settings: Mapping[str, str]) -> Title | None:
 def title_setting(key: str, value: str) -> str:
     """Return a setting in words, such as `8 workers`, `width 32` or `no inner clip norm`."""
     key = key.replace(".arguments.", ".")
+    if key == "clock":
+        return CLOCKS.get(value, value)
     if value.lower() in ("null", "none", "false", "true"):
         return f"{'with' if value.lower() == 'true' else 'no'} {title_key(key)}"
     declared = SETTINGS.get(f"{key}.name") or SETTINGS.get(key)
     form = (declared.title if declared else "") or f"{title_key(key)} {{}}"
-    return form.replace("(s)", "" if value == "1" else "s").replace(
-        "{}", f"{int(value):,}" if value.isdecimal() else value
-    )
+    if (whole := value.removesuffix(".0")).isdecimal():
+        value = f"{int(whole):,}"
+    return form.replace("(s)", "" if value == "1" else "s").replace("{}", value)
 
 
 def title_key(key: str) -> str:

@@ -9,11 +9,12 @@ import pandas as pd
 import pytest
 
 import distopt
-from distopt.analysis.comparison.experiment import describe_settings
+from distopt.analysis.comparison.experiment import describe_experiment
 from distopt.analysis.comparison.grouping import flatten
 from distopt.analysis.comparison.sources import gather
 from distopt.analysis.goal import Goal
 from distopt.analysis.labels import Label
+from distopt.analysis.setups import Setup
 from distopt.analysis.tuning.contest import rank_searches
 from distopt.analysis.verdicts import Verdict, judge_differences
 from distopt.config import compose, validate
@@ -337,8 +338,10 @@ def test_groups_compete_only_with_the_same_data_and_target(tmp_path):
 @pytest.mark.slow
 def test_no_packaged_experiment_or_declared_setting_is_shown_as_key_and_value():
     for experiment in descriptions("experiment"):
-        settings = dict(flatten(validate(compose([f"experiment={experiment}"]))))
-        phrases = describe_settings({key: value for key, value in settings.items() if affects(key, Affects.ROW)})
+        config = validate(compose([f"experiment={experiment}"]))
+        settings = dict(flatten(config))
+        decisive = {key: value for key, value in settings.items() if affects(key, Affects.ROW)}
+        phrases = describe_experiment([Setup(decisive, config["request"])])
         assert not re.search(r"\w=|\w\.[a-z_]+ \d", ", ".join(phrases)), experiment
     for key in SETTINGS.keys() - {"dataset", "model", "cluster", "dataset.file"}:
         assert not re.search(r"\w=|[._]", Names().name_heading(Label("", {key: "2"}))), key

@@ -48,7 +48,7 @@ def test_a_sweep_of_five_methods_on_two_workloads_fits_one_screen(tmp_path):
     assert len(screen.splitlines()) <= 35
     assert max(map(len, screen.splitlines())) <= 100
     assert "Caveats\n  ADAG and Downpour SGD: the only run became unstable." in screen
-    assert "window 1 (synchronous SGD), 2 (local SGD)" in " ".join(screen.split())
+    assert "window 1 (synchronous SGD) or 2 (local SGD)" in " ".join(screen.split())
 
 
 def test_caveats_are_merged_ordered_and_counted(tmp_path):

@@ -10,10 +10,18 @@ import pytest
 from omegaconf import OmegaConf
 
 import distopt
-from distopt.analysis.comparison.experiment import caption, describe_experiment, describe_group, describe_settings
+from distopt.analysis.comparison.experiment import (
+    describe_configurations,
+    describe_experiment,
+    describe_group,
+    describe_runs,
+    read_setup,
+    read_setups,
+)
 from distopt.analysis.comparison.sources import gather
 from distopt.analysis.labels import Label
-from distopt.analysis.tuning.record import Record, read_request
+from distopt.analysis.setups import Setup
+from distopt.analysis.tuning.record import Record
 from distopt.analysis.tuning.result import TuningResult
 from distopt.config import compose, validate
 from distopt.report.answer.caption import write_caption
@@ -41,7 +49,7 @@ def write_composed(folder, overrides, **options):
 
 
 def describe(folder, *runs):
-    return describe_experiment([results.load(write_composed(folder, overrides)) for overrides in runs])
+    return describe_experiment(read_setups([results.load(write_composed(folder, overrides)) for overrides in runs]))
 
 
 @pytest.mark.slow
@@ -91,12 +99,14 @@ def test_a_row_drops_what_all_rows_share_and_gives_the_share_of_top_k(tmp_path, 
         ("compression=int8 compression.error_feedback=false", ["int8", "no compression error feedback"]),
         ("cluster=wan cluster.step.seconds=0.5", ["WAN", "steps of 0.5 s"]),
         ("local=sgd local.learning_rate=0.3", ["inner optimizer SGD", "learning rate 0.3"]),
-        ("steps=1", ["1 step per worker"]),
+        ("steps=1 epochs=null", ["1 step per worker"]),
+        ("local.b1=0.9 local.clip_norm=null compression=none", ["β1 = 0.9", "no inner clip norm", "uncompressed"]),
+        ("optimizer=dpsgd optimizer.window=1 evaluate.decay=0.5", ["ring"]),
         ("label_smoothing=0.1 schedule=cosine", ["cosine decay", "label smoothing 0.1"]),
         ("evaluate.points=3 name=mine metric=loss", []),
     ],
 )
-def test_a_caption_adds_just_the_settings_that_differ_from_their_defaults(tmp_path, overrides, phrases):
+def test_a_caption_adds_just_the_settings_that_the_user_has_set(tmp_path, overrides, phrases):
     plain = describe(tmp_path, "")
     assert plain == [
         *("digits", "mlp", "4 workers", "homogeneous cluster", "inner optimizer Adam"),
@@ -110,9 +120,8 @@ def test_a_caption_adds_just_the_settings_that_differ_from_their_defaults(tmp_pa
 def test_no_default_of_a_packaged_choice_is_named_as_a_change(tmp_path, group):
     for choice in descriptions(group):
         run = results.load(write_run(tmp_path, "agn", **{group: read_group(group, choice)}))
-        assert not [
-            phrase for phrase in describe_experiment([run]) if re.match(rf"{group}\.(?!encoder=|server=)", phrase)
-        ], choice
+        named = [key for key in run.config["request"] if key.startswith(f"{group}.") and not key.endswith(".name")]
+        assert named == [], choice
 
 
 @pytest.mark.slow
@@ -128,16 +137,19 @@ def test_a_caption_leaves_a_setting_to_the_rows_if_only_some_have_it(tmp_path):
     [
         (
             ("optimizer=diloco", "optimizer=slowmo optimizer.learning_rate=1"),
-            "outer learning rate 0.7 (diloco), 1 (slowmo)",
+            "outer learning rate 0.7 (diloco) or 1 (slowmo)",
         ),
         (
-            ("optimizer=diloco compression=int8", "optimizer=diloco compression=sparse_loco"),
-            "compression error feedback 0.95 (SparseLoCo), with compression error feedback (int8)",
+            (
+                "optimizer=diloco compression=int8",
+                "optimizer=diloco compression=sparse_loco compression.error_feedback=0.9",
+            ),
+            "compression error feedback 0.9 (SparseLoCo) or with compression error feedback (int8)",
         ),
     ],
 )
 def test_a_caption_titles_the_settings_in_which_the_rows_differ(tmp_path, runs, phrase):
-    assert phrase in caption([results.load(write_composed(tmp_path, overrides)) for overrides in runs])
+    assert phrase in describe_runs([results.load(write_composed(tmp_path, overrides)) for overrides in runs])
 
 
 @pytest.mark.slow
@@ -197,22 +209,23 @@ def test_the_table_of_the_screen_is_saved_with_its_caption_and_compiles(tmp_path
     subprocess.run(["pdflatex", "-halt-on-error", "paper.tex"], cwd=tmp_path, check=True, capture_output=True)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("held_out", ["test", "null"])
-def test_a_caption_has_the_request_and_not_what_a_search_has_set_for_its_runs(tmp_path, held_out):
-    of_search = f"held_out={held_out} evaluate.average=polynomial stop.metric=accuracy stop.target=0.9 stop.hold=1.5"
-    folder = write_composed(tmp_path, of_search)
+def test_a_caption_has_the_request_and_not_what_a_search_has_set_for_its_runs(tmp_path):
+    of_search = "held_out=test evaluate.average=polynomial stop.metric=accuracy stop.target=0.9 stop.hold=1.5"
+    run = results.load(write_composed(tmp_path, of_search))
 
-    def caption_tuning(request):
-        record = Record(tmp_path, {"workers": "4", "launcher.name": "sim"}, FINAL, [], request=read_request(request))
-        searches = [search("synchronous", 0.9, final=(score(0.9, folder=folder.name),))]
-        comparison = compare_runs(gather([TuningResult(tmp_path, [replace(record, searches=searches)])]))
+    def caption_tuning(overrides):
+        setup = read_setup(validate(compose(f"launcher=sim {overrides}")), "virtual", is_alone=False)
+        searches = [search("synchronous", 0.9, final=(score(0.9, folder=run.folder.name),))]
+        record = Record(tmp_path, {"workers": "4", "launcher.name": "sim"}, FINAL, searches)
+        tuning = TuningResult(tmp_path, [replace(record, setups={"synchronous": setup})])
+        comparison = compare_runs(gather([tuning]))
         (group,) = comparison.groups
-        return write_caption(comparison.rank(), Names()), describe_group(group), caption(group.runs, records=[record])
+        of_figure = describe_configurations(group.configurations)
+        return write_caption(comparison.rank(), Names()), describe_group(group), of_figure
 
-    assert [text for text in caption_tuning(validate(compose([]))) if re.search(r"averag|stop\.", text)] == []
-    assert all("polynomial weight averaging" in text for text in caption_tuning(results.load(folder).config))
-    assert "polynomial weight averaging" in describe_experiment([results.load(folder)])
+    assert [text for text in caption_tuning("") if re.search(r"averag|\bstop|held-out", text)] == []
+    assert all("polynomial weight averaging" in text for text in caption_tuning("evaluate.average=polynomial"))
+    assert "polynomial weight averaging" in describe_runs([run])
 
 
 def test_versions_of_a_file_are_told_apart_by_as_few_folders_as_possible(tmp_path):
@@ -245,7 +258,7 @@ def test_a_title_gives_no_share_that_is_chosen_among_several(tmp_path):
 
 def test_a_caption_omits_the_recorded_hash_of_the_data(tmp_path):
     run = write_run(tmp_path, "agn", dataset={"name": "digits", "content": "@78463956"})
-    caption = str(describe_experiment([results.load(run)]))
+    caption = str(describe_experiment(read_setups([results.load(run)])))
     assert "digits" in caption
     assert "78463956" not in caption
 
@@ -266,7 +279,7 @@ def test_a_caption_names_files_and_functions_without_hashes(tmp_path, dataset, k
     contents = dict.fromkeys([key, "model.name"], "0123abcd" * 8)
     model = {"name": "/home/me/net.py:Net"}
     run = write_run(tmp_path, "agn", dataset=dataset, model=model, facts=folders.info(contents=contents))
-    phrases = describe_experiment([results.load(run)])
+    phrases = describe_experiment(read_setups([results.load(run)]))
     assert {phrase, "net.py:Net"} <= set(phrases)
     assert not re.search("@|0123|/home|object|auto|source_code|factory", " ".join(phrases))
 
@@ -278,4 +291,17 @@ def test_a_caption_without_runs_drops_folders_and_hashes_but_no_part_of_a_name()
         "dataset.factory": "/home/me/task.py:data",
         "model.read_files": "a.json@0123abcd,me@20270104.json@4567abcd",
     }
-    assert describe_settings(conditions) == ["task.py:data", "read files a.json,me@20270104.json"]
+    assert describe_experiment([Setup(conditions, ["model.read_files"])]) == [
+        "task.py:data",
+        "read files a.json,me@20270104.json",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("only_optimizer", "row", "words"),
+    [(None, "DiLoCo (as local SGD), SparseLoCo", "DiLoCo (as local SGD, SparseLoCo)"), ("diloco", *["SparseLoCo"] * 2)],
+)
+def test_a_special_case_is_said_of_the_optimizer_and_not_of_its_variant(only_optimizer, row, words):
+    label, names = Label("diloco", {"compression": "sparse_loco"}), Names(only_optimizer=only_optimizer)
+    assert names.name_as_run(label, {"": ["averaging"]}) == row
+    assert names.name_in_sentence(label, cases=["averaging"]) == words

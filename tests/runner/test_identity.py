@@ -16,15 +16,14 @@ from rich.console import Console
 
 import distopt
 from distopt import plugins
+from distopt.analysis.comparison.experiment import describe_experiment
 from distopt.analysis.comparison.grouping import group
 from distopt.analysis.comparison.sources import gather
-from distopt.analysis.goal import Goal
-from distopt.analysis.tuning.record import Record, workload_of
-from distopt.analysis.tuning.result import TuningResult
+from distopt.analysis.setups import Setup
+from distopt.analysis.tuning.record import workload_of
 from distopt.cli import main
 from distopt.config import combine, compose, contents, located, validate
 from distopt.errors import ResultsError
-from distopt.records import LOSS
 from distopt.runner.kept import ActiveRun
 from distopt.runner.sweep import Sweep
 from distopt.runs.moved import relocate
@@ -127,8 +126,8 @@ def test_a_data_set_from_python_is_named_after_its_function(capsys):
     assert main(["run", *OWN.split(), "output=runs"]) == 0
     assert " on task:data with task:Net · " in capsys.readouterr().err
     assert len([*Path("runs").glob("*-task_Net-task_data-n1-*")]) == 1
-    record = Record(Path(), workload_of([validate(compose(OWN))]), Goal(LOSS, "validation"), [])
-    assert TuningResult(Path(), [record]).caption.startswith("task.py:data · ")
+    workload = workload_of([validate(compose(OWN))])
+    assert describe_experiment([Setup(workload)])[0] == "task.py:data"
 
 
 @contextmanager

@@ -9,6 +9,7 @@ import numpy as np
 from distopt.analysis.audit import audit_standings
 from distopt.analysis.comparison.contenders import CODE, OPTIMIZER, is_method_setting, name_rivals
 from distopt.analysis.comparison.edges import find_edges
+from distopt.analysis.comparison.experiment import read_setups
 from distopt.analysis.comparison.grid import Key, identify_workload
 from distopt.analysis.comparison.grouping import (
     Configuration,
@@ -86,8 +87,8 @@ def rank_sweep(group: Group, goal: Goal, methods: Methods) -> Iterator[Standings
         entries = _enter_workload(configurations, goal, rivals)
         standings = rank_entries(entries, goal)
         standings = audit_standings(standings.add_findings(find_edges(standings, configurations)), goal, entries)
-        conditions = dict(set.intersection(*(set(identify_workload(each)) for each in configurations)))
-        yield standings._replace(workload=group.name.add_settings(title), conditions=conditions)
+        setups = read_setups([run for configuration in configurations for run in configuration.runs])
+        yield standings._replace(workload=group.name.add_settings(title), setups=setups)
 
 
 def _enter_workload(configurations: Sequence[Configuration], goal: Goal, methods: Methods) -> list[Entry]:

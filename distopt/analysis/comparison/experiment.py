@@ -1,90 +1,145 @@
-"""The experiment that some runs share, in words: the one source of the captions of screens, figures and tables."""
+"""An experiment in words: the one source of the captions of screens, figures, tables and reports.
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from functools import cache
+A caption names the basic settings, and those that the user has set. It leaves to the labels what these tell.
+"""
 
-from distopt.analysis.comparison.contenders import RELEASE
+import os
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from distopt.analysis.comparison.contenders import OPTIMIZER, is_plain
 from distopt.analysis.comparison.contention import describe_sharing
-from distopt.analysis.comparison.grouping import (
-    EXECUTION,
-    Group,
-    describe_unequal,
-    flatten,
-    settings,
-    with_names,
-)
-from distopt.analysis.names import short_names
-from distopt.analysis.tuning.record import Record, is_set_by_search
+from distopt.analysis.comparison.grouping import Configuration, Group, find_owner, find_unequal, flatten
+from distopt.analysis.comparison.inputs import name_inputs
+from distopt.analysis.labels import natural_key
+from distopt.analysis.names import short_name, short_names
+from distopt.analysis.setups import CLOCK, Settings, Setup, find_shared, join_requests
 from distopt.errors import listed
 from distopt.records import EVALUATED, split_prefix
 from distopt.runs.code import remove_folder
-from distopt.runs.identity import remove_hashes
+from distopt.runs.identity import FILES, remove_hashes
 from distopt.runs.results import Run
-from distopt.schema import BUDGETS, GROUPS, SAMPLE_BUDGETS, find_idle
-from distopt.schema.choices import descriptions, list_parents, packaged, read_default_choices
+from distopt.schema import BUDGETS, Affects, affects, find_idle
+from distopt.schema.choices import read_titles
+from distopt.schema.request import REQUEST
 from distopt.schema.titles import PARTITION, TITLED, find_title, list_titled_keys, title_setting
 from distopt.settings import flat
 
-NameOptimizer = Callable[[str], str]
-Settings = Mapping[str, str]
-WINDOW, INNER, CLUSTER = "optimizer.window", "local.name", "cluster.name"
-FACTORY = "dataset.factory"
+NameOptimizer = Callable[[str], str]  # returns the title of an optimizer within a sentence
+INNER, FACTORY = "local.name", "dataset.factory"
+#: named also at their defaults, in this order
+BASIC = (
+    *("dataset.name", PARTITION, "model.name", "workers", "cluster.name"),
+    *(INNER, "batch_size", "optimizer.window", *BUDGETS),
+)
+#: told by the labels, by the clock, and in place of the name of the data
+TOLD_OTHERWISE = (OPTIMIZER, "launcher.name", FACTORY)
 GLOBAL_MODEL = "the global model"
 MODELS = {"center": GLOBAL_MODEL, "workers' mean": "the average of the workers' models"}  # by `Run.evaluated`
-#: named even at their defaults, in this order
-ALWAYS = ("dataset.name", PARTITION, "model.name", "workers", CLUSTER, INNER, "batch_size", WINDOW, *BUDGETS)
-#: beginnings of the keys that a caption gives in other words, or that a run records without being told
-IMPLIED = ("clock", "optimizer.name", "launcher.name", "held_out", FACTORY, EXECUTION, RELEASE)
-#: beginnings of the keys that concern several workers only
-DISTRIBUTION = (
-    *("workers", WINDOW, PARTITION, "dataset.alpha", "budget"),
-    *("cluster.network.", "cluster.server.", "launcher.exchange"),
-)
 
 
-def describe_experiment(
-    runs: Sequence[Run],
-    name_optimizer: NameOptimizer = str,
-    searched: Collection[str] = (),
-    request: Settings | None = None,
-) -> list[str]:
-    """Return a phrase for each setting that runs share, that has an effect, and that is basic or not at its default.
-
-    Args:
-        runs: whose settings are read.
-        name_optimizer: returns the title of an optimizer within a sentence.
-        searched: the keys whose values were chosen, and so are results.
-        request: if a search has made runs, what the user asked for; it replaces what the search has set for itself.
-    """
-    shared = _name_files(_find_shared(runs), runs)
-    if request is not None:
-        shared = {key: value for key, value in shared.items() if not is_set_by_search(key)}
-        shared |= {key: value for key, value in request.items() if is_set_by_search(key)}
-    in_rows = list_titled_keys(map(settings, runs)) - list_titled_keys([shared])
-    phrases = describe_settings({key: shared[key] for key in shared if key not in searched and key not in in_rows})
-    return phrases if INNER in shared else [*phrases, *_list_inner_optimizers(runs, name_optimizer)]
+def read_setup(config: Mapping[str, Any], clock: str, *, is_alone: bool) -> Setup:
+    """Return the setup of a configuration whose secrets are concealed."""
+    given = flat(config)
+    ignored = () if clock == "virtual" else ("cluster.",)
+    decisive = {key for key in given if affects(key, Affects.ROW) and not key.startswith(ignored)}
+    settings = {key: value for key, value in flatten(config) if key in decisive}
+    request = decisive.intersection(config[REQUEST]).difference(find_idle(given))
+    return Setup({**settings, CLOCK: clock}, sorted(request), is_alone)
 
 
-def describe_settings(shared: Settings) -> list[str]:
-    """Do the same for some settings, by dotted key."""
-    shared = {key: remove_hashes(value) for key, value in shared.items()}
-    phrases, titled = {}, set[str]()
-    if FACTORY in shared:  # as typed: `dataset=./task.py:data` also stands for `dataset.kind=auto`
-        phrases["dataset.name"] = remove_folder(shared[FACTORY])
-        titled.update(["dataset.kind"] if shared.get("dataset.kind") == "auto" else [])
-    for key in TITLED:
-        if title := find_title(key, shared):
-            phrases[key] = _spell_setting(key, title.text) if key == INNER else title.text
-            titled.update(title.keys[1:])
-    named = [key for key in ALWAYS if key in shared and (key != PARTITION or not _is_default(key, shared))]
-    changed = [key for key in shared if not (key in ALWAYS or key.startswith(IMPLIED) or _is_default(key, shared))]
-    keys = [key for key in (*named, *changed) if key not in titled and shared[key] not in ("", "none")]
-    return list(dict.fromkeys(phrases.get(key) or _spell_setting(key, shared[key]) for key in keys))
+def read_setups(runs: Sequence[Run]) -> list[Setup]:
+    """Return the setup of each run. Inputs of equal content have one name."""
+    setups = []
+    for run, names in zip(runs, name_inputs(runs), strict=True):
+        setup = read_setup(run.config, str(run.info["clock"]), is_alone=is_alone(run))
+        setups.append(setup._replace(settings={**setup.settings, **names}))
+    return setups
 
 
-def _spell_setting(key: str, value: str) -> str:
-    value = remove_folder(value)
-    return value if key in ("dataset.name", "model.name") else title_setting(key, value)
+def is_alone(run: Run) -> bool:
+    """Return whether one worker has trained, although the configuration names several."""
+    return bool(run.clients == 1 < run.config["workers"])
+
+
+def describe_experiment(setups: Sequence[Setup], name_optimizer: NameOptimizer = str) -> list[str]:
+    """Return a phrase for each setting that a caption names: first what all setups share, then what only some have."""
+    shared, request = find_shared(setups), join_requests(setups)
+    omitted = {*TOLD_OTHERWISE, *list_titled_keys(setup.settings for setup in setups)}
+    named = [key for key in dict.fromkeys([*BASIC, *shared]) if key in shared and key not in omitted]
+    phrases = [_describe_setting(key, shared) for key in named if _is_worth_naming(key, shared, request)]
+
+    unset = request.difference(BASIC, omitted, *(setup.settings for setup in setups))
+    phrases += [title_setting(key, "null") for key in sorted(unset)]
+
+    for key, phrase in describe_unequal(setups, name_optimizer).items():
+        if key in BASIC or key in request:
+            phrases.append(phrase)
+    return list(dict.fromkeys(phrases))
+
+
+def _is_worth_naming(key: str, shared: Settings, request: set[str]) -> bool:
+    value = shared[key]
+    if key == "dataset.name":
+        return value != "none"
+    if key == "dataset.kind" and FACTORY in shared and value == "auto":  # which `dataset=./task.py:data` stands for
+        return False
+    if key in request:
+        return True
+    if key == PARTITION:
+        return value != "iid"
+    return key in BASIC or (key in TITLED and not is_plain(key, value))
+
+
+def _describe_setting(key: str, settings: Settings) -> str:
+    """Return a setting in words. A choice has its title, which may give further settings, as `top-k 2 %` does."""
+    if key == "dataset.name":
+        return _shorten_value(key, settings.get(FACTORY, settings[key]))
+    if key == "model.name":
+        return _shorten_value(key, settings[key])
+    title = find_title(key, settings) if key in TITLED else None
+    if title is None:
+        return title_setting(key, _shorten_value(key, settings[key]))
+    return title_setting(key, title.text) if key == INNER else title.text
+
+
+def _shorten_value(key: str, value: str) -> str:
+    """Return a value without the folder and the hash of a file."""
+    if key in FILES or os.path.isabs(value):
+        value = os.path.basename(os.path.normpath(value))
+    return remove_folder(remove_hashes(value))
+
+
+def describe_unequal(setups: Sequence[Setup], name_optimizer: NameOptimizer = str) -> dict[str, str]:
+    """Return the settings of `find_unequal` that no title gives, by key, such as `window 10 (ADAG) or 20 (DiLoCo)`."""
+    omitted = {*find_shared(setups), *list_titled_keys(setup.settings for setup in setups)}
+    phrases = {}
+    for key, owners in find_unequal([setup.acting for setup in setups], join_requests(setups)).items():
+        if key in omitted:
+            continue
+        clauses: list[str] = []
+        for value in sorted(owners, key=natural_key):
+            words = _describe_further_value(key, value) if clauses else _describe_setting(key, {key: value})
+            clauses.append(f"{words} ({_name_owners(key, owners[value], name_optimizer)})")
+        phrases[key] = " or ".join(clauses)
+    return phrases
+
+
+def _describe_further_value(key: str, value: str) -> str:
+    if key in TITLED:
+        return _title_choice(key, value)
+    return value if value[:1].isdigit() else _describe_setting(key, {key: value})
+
+
+def _name_owners(key: str, choices: Sequence[str], name_optimizer: NameOptimizer) -> str:
+    owner = find_owner(key)
+    if owner == OPTIMIZER:
+        return listed(map(name_optimizer, short_names(choices)), 4)
+    return listed([_title_choice(owner, choice) for choice in choices], 4)
+
+
+def _title_choice(key: str, choice: str) -> str:
+    return read_titles(key.removesuffix(".name")).get(choice, short_name(choice))
 
 
 def describe_evaluated(runs: Sequence[Run], metric: str) -> str:
@@ -95,150 +150,51 @@ def describe_evaluated(runs: Sequence[Run], metric: str) -> str:
     return " or ".join(dict.fromkeys(MODELS.get(run.evaluated, f"the {run.evaluated}") for run in runs))
 
 
-def _find_shared(runs: Sequence[Run]) -> dict[str, str]:
-    """Return the settings with one value in all the runs on which they have an effect."""
-    every = [(settings(run), _list_idle(run)) for run in runs]
-    unmet = [find_idle(flat(run.config)) for run in runs]
-    shared = {}
-    for key in dict.fromkeys(key for own, _ in every for key in own):
-        if all(key in keys for keys in unmet):
-            continue
-        values = {own.get(key) for own, idle in every if not key.startswith(idle)}
-        if len(values) == 1 and (value := values.pop()) is not None:
-            shared[key] = value
-    if runs and all(run.clients == 1 for run in runs):
-        shared["workers"] = "1"
-    return shared
-
-
-def _name_files(shared: Settings, runs: Sequence[Run]) -> dict[str, str]:
-    """Return shared settings with the first run's file names before their hashes."""
-    named = with_names(runs[:1])[0] if runs else {}
-    return {key: named.get(key, value) if value.startswith("@") else value for key, value in shared.items()}
-
-
-def is_alone(run: Run) -> bool:
-    """Return whether one worker has trained, although the configuration names several."""
-    return bool(run.clients == 1 < run.config["workers"])
-
-
-def _list_idle(run: Run) -> tuple[str, ...]:
-    """Return the beginnings of the keys whose values say nothing about a run."""
-    own = settings(run)
-    budgets = [key for key in SAMPLE_BUDGETS if key in own]
-    idle = budgets[1:]
-    if own.get("dataset.name") == "none":
-        idle += ["epochs", "batch_size", "evaluate.samples"]
-    if "clients.epochs" in own:
-        idle.append(WINDOW)
-    if is_alone(run):
-        idle += DISTRIBUTION
-    return tuple(idle)
-
-
-def _is_default(key: str, shared: Settings) -> bool:
-    """Return whether a setting has the value of its packaged file. One that follows from others counts as such."""
-    return any("${" in default or _is_equal(default, shared[key]) for default in _list_defaults(key, shared))
-
-
-def _list_defaults(key: str, shared: Settings) -> list[str]:
-    """Return the default of a setting. Where the choice of its group does not give one, those of all choices."""
-    group, _, name = key.partition(".")
-    if group not in GROUPS:
-        return _look_up(["config"], key)
-    if name == "name":
-        return [read_default_choices()[group]]
-    owner, _, last_name = key.rpartition(".")  # a choice within a choice, such as `compression.commits`
-    return (
-        _look_up(_locate_choice(shared.get(f"{group}.name"), [group]), name)
-        or _look_up(_locate_choice(shared.get(f"{owner}.name") if last_name != "name" else None, GROUPS), last_name)
-        or _look_up([f"{group}/{choice}" for choice in descriptions(group)], name)
-    )
-
-
-def _locate_choice(choice: str | None, groups: Iterable[str]) -> list[str]:
-    return [f"{group}/{choice}" for group in groups if choice in descriptions(group)]
-
-
-def _look_up(files: Iterable[str], key: str) -> list[str]:
-    return [defaults[key] for defaults in map(_read_defaults, files) if key in defaults]
-
-
-def _is_equal(default: str, value: str) -> bool:
-    try:
-        return float(default) == float(value)  # YAML 1.1 reads 1e9 as text
-    except ValueError:
-        return default == value or default == "auto"
-
-
-@cache
-def _read_defaults(file: str) -> Settings:
-    """Return the settings of a packaged file, with those of the files that it extends."""
-    group, _, choice = file.partition("/")
-    defaults: dict[str, str] = {}
-    for parent in list_parents(file) if choice else ():
-        defaults |= _read_defaults(f"{group}/{parent}")
-    own = packaged(file)
-    is_global = bool(choice) and "name" not in own and group in own  # as after `# @package _global_`
-    return defaults | dict(flatten(own[group] if is_global else own))
-
-
-def _list_inner_optimizers(runs: Sequence[Run], name_optimizer: NameOptimizer) -> list[str]:
-    """Return who steps with which inner optimizer, unless an optimizer has several, which its rows then name."""
-    users: dict[str, dict[str, None]] = {}
-    for run in runs:
-        users.setdefault(settings(run)[INNER], {})[run.optimizer] = None
-    if sum(map(len, users.values())) > len({run.optimizer for run in runs}):
-        return []
-    clauses = []
-    for inner, optimizers in users.items():
-        title = find_title(INNER, {INNER: inner})
-        names = listed(map(name_optimizer, short_names(list(optimizers))), 4)
-        clauses.append(f"{title.text if title else remove_folder(inner)} ({names})")
-    return [f"inner optimizer {' or '.join(clauses)}"] if clauses else []
-
-
-def _describe_tuned(runs: Sequence[Run], name_optimizer: NameOptimizer, records: Sequence[Record]) -> list[str]:
-    """Return the experiment that some tunings were asked for, given their final runs."""
-    searched = set().union(*(record.searched for record in records))
-    request = dict(set.intersection(*(set(record.request.items()) for record in records)))
-    return describe_experiment(runs, name_optimizer, searched, request)
-
-
-def caption(runs: Sequence[Run], name_optimizer: NameOptimizer = str, records: Sequence[Record] = ()) -> str:
-    """Return one line with the experiment, the clock and the seeds; `records` are those of the tunings among the runs.
-
-    For a sweep, it also has the settings in which the optimizers differ.
-    """
-    if records:
-        parts = _describe_tuned(runs, name_optimizer, records)
-    else:
-        unequal = listed(describe_unequal(runs, name_optimizer), 2)
-        parts = [*describe_experiment(runs, name_optimizer), unequal]
-    parts += _describe_clock(runs)
-    seeds = sorted({run.seed for run in runs})
-    parts.append(f"{len(seeds)} seeds" if len(seeds) > 1 else f"seed {seeds[0]}")
-    return " · ".join(filter(None, parts))
-
-
 def describe_group(group: Group, name_optimizer: NameOptimizer = str) -> str:
-    """Return the caption of a sweep or a tuning. A tuning whose runs were removed knows only its workload."""
+    """Return the caption of a sweep or a tuning, in one line."""
     if not group.tuning:
-        return caption(group.runs, name_optimizer)
-    if not group.runs:
-        return group.tuning.caption
-    parts = _describe_tuned(group.runs, name_optimizer, group.tuning.records)
-    parts += _describe_clock(group.runs)
-    parts.append("tuned separately for each point" if group.tuning.records[1:] else "tuned")
-    return " · ".join(filter(None, parts))
+        return describe_runs(group.runs, name_optimizer)
+    records = group.tuning.records
+    setups = [setup for record in records for setup in record.standings.setups]
+    ending = "tuned separately for each point" if len(records) > 1 else "tuned"
+    return _write_line(setups, group.runs, name_optimizer, ending)
 
 
-def _describe_clock(runs: Sequence[Run]) -> list[str]:
-    shared = _find_shared(runs)
-    if shared.get("clock") == "wall":
-        return ["wall clock", describe_sharing(runs) or ""]
-    if shared.get("clock") != "virtual":
-        return []
+def describe_configurations(configurations: Sequence[Configuration], name_optimizer: NameOptimizer = str) -> str:
+    """Return the caption of some configurations, which may be final runs of tunings."""
+    runs, swept_runs, setups = list[Run](), list[Run](), list[Setup]()
+    for configuration in configurations:
+        runs += configuration.runs
+        if configuration.record:
+            setups.append(configuration.record.find_setup(configuration.name))
+        else:
+            swept_runs += configuration.runs
+    return _write_line([*setups, *read_setups(swept_runs)], runs, name_optimizer, _count_seeds(runs))
+
+
+def describe_runs(runs: Sequence[Run], name_optimizer: NameOptimizer = str) -> str:
+    """Return the caption of runs that no search has made."""
+    return _write_line(read_setups(runs), runs, name_optimizer, _count_seeds(runs))
+
+
+def _write_line(setups: Sequence[Setup], runs: Sequence[Run], name_optimizer: NameOptimizer, ending: str) -> str:
+    parts = describe_experiment(setups, name_optimizer)
+    shared = find_shared(setups)
+    if shared.get(CLOCK) == "wall":
+        parts += ["wall clock", describe_sharing(runs) or ""]
+    elif shared.get(CLOCK) == "virtual":
+        parts.append(_describe_simulated_time(shared))
+    return " · ".join(filter(None, [*parts, ending]))
+
+
+def _describe_simulated_time(shared: Settings) -> str:
     law = shared.get("cluster.step.law")
-    variation = {"deterministic": "0", "exponential": "1"}.get(law or "", shared.get("cluster.step.cv", "?"))
-    return [f"simulated time ({law} step times, cv {variation})" if law else "simulated time"]
+    if law is None:
+        return "simulated time"
+    variation = {"deterministic": "0", "exponential": "1", "trace": None}.get(law, shared.get("cluster.step.cv"))
+    return f"simulated time ({law} step times, cv {variation})" if variation else f"simulated time ({law} step times)"
+
+
+def _count_seeds(runs: Sequence[Run]) -> str:
+    seeds = sorted({run.seed for run in runs})
+    return f"{len(seeds)} seeds" if len(seeds) > 1 else f"seed {seeds[0]}"

@@ -7,8 +7,10 @@ import pandas as pd
 
 from distopt.analysis.comparison.contenders import OPTIMIZER, RELEASE
 from distopt.analysis.comparison.grouping import Group, differing, find_unequal, with_names
+from distopt.analysis.setups import Setup
 from distopt.errors import ResultsError, listed
 from distopt.schema import GROUPS
+from distopt.schema.request import REQUEST
 
 
 def list_row_settings(groups: Sequence[Group]) -> list[dict[str, str]]:
@@ -33,11 +35,12 @@ def read_varied_settings(groups: Sequence[Group]) -> dict[str, list[str | None]]
     """Return each setting that varies, with its value in each row; None where a row does not have it."""
     rows = list_row_settings(groups)
     is_tuned = [bool(group.tuning) for group in groups for _ in group.labels]
+    request = {key for group in groups for run in group.runs for key in run.config[REQUEST]}
     keys: dict[str, None] = {}
     for kind in (False, True):
         of_kind = [row for row, tuned in zip(rows, is_tuned, strict=True) if tuned == kind]
         keys |= dict.fromkeys(key for row in differing(of_kind) for key in row)
-        keys |= dict.fromkeys(find_unequal(of_kind))
+        keys |= dict.fromkeys(find_unequal([Setup(row).acting for row in of_kind], request))
     return {key: [row.get(key) for row in rows] for key in keys}
 
 

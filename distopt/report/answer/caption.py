@@ -4,13 +4,8 @@ import math
 from collections.abc import Iterator, Sequence
 
 from distopt.analysis.comparison.contention import describe_sharing
-from distopt.analysis.comparison.experiment import (
-    GLOBAL_MODEL,
-    describe_evaluated,
-    describe_experiment,
-    describe_settings,
-)
-from distopt.analysis.comparison.grouping import describe_unequal, settings
+from distopt.analysis.comparison.experiment import GLOBAL_MODEL, describe_evaluated, describe_experiment
+from distopt.analysis.setups import CLOCK, Setup, find_shared
 from distopt.analysis.standings import Ranking
 from distopt.errors import listed
 from distopt.report.answer.table import ABSENT, FAILED
@@ -42,8 +37,6 @@ def summarize_method(ranking: Ranking, names: Names, notes: Sequence[str] = ()) 
     if (evaluated := _describe_evaluated(ranking)) not in ("", GLOBAL_MODEL):
         parts.insert(0, f"evaluated: {evaluated}")
     selections = [place.entry.selection for place in ranking.places]
-    if not any(selection.searches for selection in selections):
-        parts[1:1] = describe_unequal(_list_runs(ranking), names.name_in_sentence)[:2]
     if trials := _count_trials(ranking, names):
         parts.append(f"after {trials}")
     elif any(selection.tried > 1 for selection in selections):
@@ -112,30 +105,26 @@ def _describe_shared_processors(ranking: Ranking) -> str:
 
 def _find_step_seconds(ranking: Ranking) -> str | None:
     """Return the time of a simulated step in the whole table, unless it is that of an accelerator or a trace."""
-    conditions = _find_shared_conditions(ranking)
-    if "cluster.step.accelerator" in conditions or conditions.get("cluster.step.law") == "trace":
+    shared = find_shared(_list_setups(ranking))
+    if "cluster.step.accelerator" in shared or shared.get("cluster.step.law") == "trace":
         return None
-    if "cluster.step.seconds" in conditions:
-        return conditions["cluster.step.seconds"]
-    runs = _list_runs(ranking)
-    derived = {run.info.get("step_s") for run in runs if "cluster.step.seconds" not in settings(run)}
+    if "cluster.step.seconds" in shared:
+        return shared["cluster.step.seconds"]
+    derived = {run.info.get("step_s") for run in _list_runs(ranking)}
     return f"{seconds:g}" if len(derived) == 1 and (seconds := derived.pop()) else None
 
 
-def _find_shared_conditions(ranking: Ranking) -> dict[str, str]:
-    return dict(set.intersection(*(set(standings.conditions.items()) for standings in ranking.workloads)))
+def _list_setups(ranking: Ranking) -> list[Setup]:
+    return [setup for standings in ranking.workloads for setup in standings.setups]
 
 
 def _describe_conditions(ranking: Ranking, names: Names) -> str:
-    """Return the experiment of the runs in the table; without these, as far as the workloads tell it."""
-    runs = _list_runs(ranking)
-    searched = {key for place in ranking.places for key in place.entry.selection.keys}
-    conditions = dict(sorted(_find_shared_conditions(ranking).items()))
-    request = conditions if any(place.entry.selection.searches for place in ranking.places) else None
-    phrases = (
-        describe_experiment(runs, names.name_in_sentence, searched, request) if runs else describe_settings(conditions)
-    )
-    return ", ".join(filter(None, [names.name_contender(names.only_optimizer or ""), *phrases]))
+    """Return the experiment of the table. That it was simulated is said here, unless the quantity says so."""
+    setups = _list_setups(ranking)
+    phrases = [names.name_contender(names.only_optimizer or ""), *describe_experiment(setups, names.name_in_sentence)]
+    if find_shared(setups).get(CLOCK) == "virtual" and not describe_quantity(ranking).startswith("Simulated"):
+        phrases.append("simulated")
+    return ", ".join(filter(None, phrases))
 
 
 def _describe_statistics(ranking: Ranking) -> str:

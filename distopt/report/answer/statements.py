@@ -165,6 +165,6 @@ def _name_setback(places: Sequence[Place], setback: Setback, names: Names) -> st
 def _name_places(places: Sequence[Place], names: Names, *, in_sentence: bool = False) -> str:
     titles = []
     for i, place in enumerate(places):
-        title = names.name_in_sentence(place.name, is_first=i == 0 and not in_sentence)
-        titles.append(title + names.name_special_cases({"": place.entry.selection.special_cases}))
+        cases = place.entry.selection.special_cases
+        titles.append(names.name_in_sentence(place.name, is_first=i == 0 and not in_sentence, cases=cases))
     return join_names(titles)

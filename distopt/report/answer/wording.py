@@ -77,4 +77,4 @@ def name_row(contender: str, workloads: Sequence[Standings], names: Names) -> st
     for standings in workloads:
         if place := standings.find_place(contender):
             cases[standings.title or standings.workload] = place.entry.selection.special_cases
-    return names.name_contender(contender) + names.name_special_cases(cases)
+    return names.name_as_run(contender, cases)

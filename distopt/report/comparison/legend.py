@@ -7,8 +7,8 @@ import pandas as pd
 
 from distopt.analysis.comparison.compare import Comparison
 from distopt.analysis.comparison.contention import describe_sharing
-from distopt.analysis.comparison.experiment import describe_group
-from distopt.analysis.comparison.grouping import Group, describe_unequal, explain_short_names
+from distopt.analysis.comparison.experiment import describe_group, describe_unequal, read_setups
+from distopt.analysis.comparison.grouping import Group, explain_short_names
 from distopt.analysis.comparison.reference import join_references
 from distopt.analysis.comparison.rows import HELD
 from distopt.analysis.comparison.samples import told
@@ -39,7 +39,7 @@ def explain_table(group: Group, rows: pd.DataFrame, shown: pd.DataFrame, names: 
         ]
         lines += list_statements(list(rank_tuning(group, tuning.goal)), names)
     else:
-        unequal = "; ".join(describe_unequal(group.runs, names.name_in_sentence))
+        unequal = "; ".join(describe_unequal(read_setups(group.runs), names.name_in_sentence).values())
         lines = [*_explain_sweep(group, rows, shown), unequal, describe_sharing(group.runs) or ""]
     return list(filter(None, [*lines, told(group.left_out)]))
 

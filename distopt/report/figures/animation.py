@@ -17,6 +17,7 @@ from distopt.report.figures.looks import appearance
 from distopt.report.figures.options import Color
 from distopt.report.figures.style import STYLE
 from distopt.runs.results import Run
+from distopt.schema.titles import CLOCKS
 
 FRAMES, PER_SECOND, DPI, COLORS = 150, 15, 100, 128
 
@@ -86,7 +87,7 @@ class Actors:
         self._path.set_data(*self._centers[:done].T)
         self._dot.set_data(*self._centers[done - 1 : done].T)
         self._pushed.set_segments(list(self._pushes.points[self._pushes.ended_s <= now]))
-        self._text.set_text(f"{self._clock} time {now:.2f} s   update {self._updates[done - 1]}")
+        self._text.set_text(f"{now:.2f} s {CLOCKS[self._clock]}   update {self._updates[done - 1]}")
         for worker, moves in self._windows.items():
             self._workers[worker].set_data(*under_way(moves, now).T)
         for artist in (self._path, self._pushed, *self._workers.values(), self._dot, self._text):

@@ -9,7 +9,7 @@ import pandas as pd
 from matplotlib.axes import Axes
 from matplotlib.ticker import MaxNLocator
 
-from distopt.analysis.comparison.experiment import caption
+from distopt.analysis.comparison.experiment import describe_runs
 from distopt.analysis.names import short_name
 from distopt.metrics import convergence, staleness
 from distopt.metrics.convergence import Curve
@@ -106,7 +106,7 @@ def figure(real: Run, simulated: Run) -> Figure:
     right.set(xlabel="training time (s)", ylabel=f"{split} {metric.name}")
     right.set_xlim(left=0)
     add_legend(drawn, list_entries(right))
-    drawn.supxlabel(f"{short_name(real.optimizer)} · {caption([real])}", fontsize=7, color="0.35")
+    drawn.supxlabel(f"{short_name(real.optimizer)} · {describe_runs([real])}", fontsize=7, color="0.35")
     return drawn
 
 

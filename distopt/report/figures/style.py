@@ -18,7 +18,7 @@ from matplotlib.colors import to_hex, to_rgb
 from matplotlib.lines import Line2D
 from matplotlib.patches import Patch
 
-from distopt.analysis.comparison.experiment import caption
+from distopt.analysis.comparison.experiment import describe_configurations
 from distopt.analysis.comparison.grouping import Configuration
 from distopt.analysis.names import resolved, short_name
 from distopt.errors import ResultsError
@@ -267,12 +267,10 @@ def add_caption(figure: Figure, configurations: Sequence[Configuration], note: s
     """Write the common settings of all runs and a note below the figure, in small print."""
     if not current().caption:
         return
-    runs = [run for configuration in configurations for run in configuration.runs]
     letters = int(figure.get_figwidth() * 18)
     lines = [""]
     names = current().names
-    records = [configuration.record for configuration in configurations if configuration.record]
-    experiment = caption(runs, names.name_in_sentence, records) if runs else ""
+    experiment = describe_configurations(configurations, names.name_in_sentence) if configurations else ""
     parts = [names.name_contender(names.only_optimizer or ""), experiment, note]
     for part in " · ".join(filter(None, parts)).split(" · "):
         longer = f"{lines[-1]} · {part}" if lines[-1] else part

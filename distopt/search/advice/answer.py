@@ -18,7 +18,7 @@ from distopt.analysis.repeat import repeat_median_run, spell_command
 from distopt.analysis.standings import Standings
 from distopt.analysis.tuning.audit import audit_goal
 from distopt.analysis.tuning.outcome import TIME
-from distopt.analysis.tuning.record import Record, read_request, workload_of, write
+from distopt.analysis.tuning.record import Record, workload_of, write
 from distopt.analysis.tuning.tuned import Tuned
 from distopt.config import validate
 from distopt.errors import listed
@@ -35,6 +35,7 @@ from distopt.search.advice.window_starts import select_searched
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.journal import turn
 from distopt.search.tuning.remarks import audit_final_runs
+from distopt.search.tuning.workload import read_contender_setups
 from distopt.system.files.rescue import retry_write
 
 SCREENING = Finding("trials", None, "the search ran on an ideal cluster; distopt tune searches on yours")
@@ -95,7 +96,8 @@ def rank_measured(found: Measured) -> tuple[Record, pd.DataFrame]:
     configs = [validate(method.config()) for method in plan.question.methods]
     asked = f"advice {plan.question.settings.tuned_for()}"
     record = Record(plan.folder, workload_of(configs), plan.goal, searches, special=special, asked=asked)
-    record = replace(record, contents=hash_inputs(configs[0]), request=read_request(configs[0]))
+    setups = read_contender_setups(plan.question.methods, plan.experiment.problem.dataset)
+    record = replace(record, contents=hash_inputs(configs[0]), setups=setups)
     return record, advice.tabulate_contenders(record, details, baseline.budget_s if baseline else np.nan)
 
 

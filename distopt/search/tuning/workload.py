@@ -6,19 +6,26 @@ from pathlib import Path
 from typing import NamedTuple
 
 from distopt import plugins
+from distopt.analysis.comparison.experiment import read_setup
 from distopt.analysis.goal import Goal
-from distopt.analysis.tuning.record import OWN, read_request, workload_of
+from distopt.analysis.setups import Setup
+from distopt.analysis.tuning.record import OWN, workload_of
 from distopt.config import contents, located, request, validate
 from distopt.datasets.dataset import Dataset
 from distopt.errors import ConfigError, DistoptError
+from distopt.launchers.interface import is_virtual
 from distopt.runner.contents import hash_inputs
 from distopt.runner.preparation import check
+from distopt.runs.environment import conceal_config
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
 from distopt.search.tuning.contenders import Contender, build_contenders
 from distopt.search.tuning.protocol import goal_of
 from distopt.search.tuning.settings import Settings
 from distopt.training import building
+from distopt.training.pipeline.stages import unwrapped
+from distopt.training.plan.division import by_key
 from distopt.training.plan.loading import loaded, reusing
+from distopt.training.spec.resolve import resolve_exchange
 
 
 class Entrants(NamedTuple):
@@ -45,7 +52,7 @@ class Workload(NamedTuple):
     shared: Mapping[str, str] = {}  # what all contenders have in common, by which tunings are told apart
     folder: Path = Path()  # of its runs
     contents: Mapping[str, str] = {}  # of the first contender's inputs
-    request: Mapping[str, str] = {}  # see `read_request`
+    setups: Mapping[str, Setup] = {}  # of the contenders, by label
     data_lines: Sequence[str] = ()  # how the user's data were read, and the warnings about them
     listed: Mapping[str, str] = {}  # this and the next: see `Record`
     varied: Sequence[str] = ()
@@ -90,8 +97,8 @@ def build_workload(
         return build_workload(remaining, settings, name, overrides)
     contenders = list(map(_limit_second_start, entrants.contenders))
     config, shared = validate(contenders[0].config()), _collect_shared(contenders)
-    described = shared, Path(config["output"]), hash_inputs(config), read_request(config)
     data = loaded(located(config))
+    described = shared, Path(config["output"]), hash_inputs(config), read_contender_setups(contenders, data)
     return Workload(name, overrides, contenders, settings, goal, entrants.unfit, *described, _describe_data(data))
 
 
@@ -99,6 +106,17 @@ def _describe_data(data: Dataset | None) -> list[str]:
     if data is None:
         return []
     return [*data.told, *(f"warning: {warning}" for warning in data.warnings)]
+
+
+def read_contender_setups(contenders: Sequence[Contender], data: Dataset | None) -> dict[str, Setup]:
+    """Return what the user has asked of each contender, before a search adds to it."""
+    setups = {}
+    for contender in contenders:
+        config, _ = by_key(validate(contender.config()), data)
+        clock = "virtual" if is_virtual(config) else "wall"
+        is_alone = unwrapped(resolve_exchange(config)).workers == 1
+        setups[contender.label] = read_setup(conceal_config(config), clock, is_alone=is_alone and config["workers"] > 1)
+    return setups
 
 
 def _limit_second_start(contender: Contender) -> Contender:

@@ -1,6 +1,6 @@
 import pytest
 
-from distopt.analysis.comparison.experiment import caption
+from distopt.analysis.comparison.experiment import describe_runs
 from distopt.analysis.comparison.grouping import group
 from distopt.analysis.comparison.reference import resolved
 from distopt.report.labels import own_labels
@@ -102,16 +102,16 @@ def test_status_of_several_runs(tmp_path):
 def test_caption_tells_what_is_common_and_the_law_of_the_virtual_clock(tmp_path):
     cluster = {"name": "slow", "step": {"law": "gamma", "cv": 0.2}}
     settings = [folders.config(name, workers=9, cluster=cluster) for name in ("agn", "adag")]
-    text = caption(runs(tmp_path, *settings))
+    text = describe_runs(runs(tmp_path, *settings))
     for word in ("digits", "mlp", "9 workers", "window 10", "simulated", "slow", "gamma", "cv 0.2", "seed 0"):
         assert word in text
     assert "agn" not in text
 
 
 def test_caption_names_the_clients_settings_only_if_they_are_set(tmp_path):
-    default = caption(runs(tmp_path / "a", folders.config("averaging", clients={"share": 1.0, "epochs": None})))
+    default = describe_runs(runs(tmp_path / "a", folders.config("averaging", clients={"share": 1.0, "epochs": None})))
     assert [word in default for word in ("client", "local epoch", "window 10")] == [False, False, True]
-    sampled = caption(runs(tmp_path / "b", folders.config("averaging", clients={"share": 0.1, "epochs": 1})))
+    sampled = describe_runs(runs(tmp_path / "b", folders.config("averaging", clients={"share": 0.1, "epochs": 1})))
     assert [word in sampled for word in ("client share 0.1", "1 local epoch", "window")] == [True, True, False]
 
 
@@ -167,6 +167,6 @@ def test_files_of_optimizers_are_labelled_without_folders_unless_these_differ(tm
     every = runs(tmp_path, *(folders.config(local={"name": name}) for name in names))
     groups = group(every)
     assert labels(groups) == [["adag local=/a/same.py:f", "adag local=/b/same.py:f", "adag local=inner.py:lion"]]
-    assert "inner optimizer inner.py:lion" in caption(every[:1])
+    assert "inner optimizer inner.py:lion" in describe_runs(every[:1])
     assert resolved(groups, f"adag local={names[0]}")
     assert own_labels([(f"local={names[0]}", "Lion")], groups) == {"local=inner.py:lion": "Lion"}

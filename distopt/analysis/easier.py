@@ -76,7 +76,8 @@ def is_clearly_behind(place: Place, ahead: Place, measure: Measure) -> bool:
     """
     if not ahead.estimate.can_lead:
         return False
-    scores, gap = place.entry.scores, place.compare(ahead)
+    scores = place.entry.scores
+    gap = scores.compare(ahead.entry.scores)  # also if one is a special case of the other
     is_certain = not scores.luck and gap.verdict in (Verdict.BEHIND, Verdict.UNTESTED)
     if not measure.is_timed:
         return is_certain and abs(gap.interval.value) > gap.margin

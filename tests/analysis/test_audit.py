@@ -165,6 +165,17 @@ def test_no_verdict_stands_unqualified_beside_a_finding_that_contradicts_it(tmp_
     assert ("But" in screen) == (scene != "nothing")
 
 
+@pytest.mark.slow
+def test_the_workers_own_models_may_lose_to_a_special_case_of_their_method(tmp_path):
+    write_runs(tmp_path, "dpsgd", rise(4, 0.9), GOSSIP, mean_replica_accuracy=rise(4, 0.3))
+    write_runs(tmp_path, "averaging", rise(4, 0.8))
+    record = make_record(tmp_path, FINAL)
+    simple, general = record.searches
+    record = replace(record, searches=[simple, general._replace(included={"averaging": simple.chosen})])
+    (finding,) = record.audit_runs({path: load(path) for path in tmp_path.iterdir()})
+    assert finding.words == "by the workers' own models, averaging is ahead of dpsgd, ending at 0.8 against 0.3"
+
+
 @pytest.mark.parametrize(
     ("kind", "about", "rival_s", "is_said"),
     [

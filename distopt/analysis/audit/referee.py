@@ -63,7 +63,7 @@ def _score_again(entry: Entry, goal: Goal) -> Entry:
 
 
 def _question_targets(standings: Standings, goal: Goal, entries: Sequence[Entry]) -> Iterator[Finding]:
-    """Yield who is clearly faster than the leader to an easier target, and who to a harder one."""
+    """Yield who is clearly faster than the leader to an easier target, or else to a harder one."""
     easier = choose_easier_target(standings.places[0].entry.runs, goal)
     for side, target in (("easier", easier), ("harder", choose_harder_target(entries, goal))):
         if target is None:
@@ -71,6 +71,7 @@ def _question_targets(standings: Standings, goal: Goal, entries: Sequence[Entry]
         if rival := _find_new_leader(standings, _rank_again(standings, entries, goal._replace(target=target))):
             fact = f"the order changes: {rival} leads at the {side} target {target:g}"
             yield Finding("order", None, f"{fact}; rank by it with target={target:g}")
+            return
 
 
 def _question_bytes(standings: Standings, goal: Goal, entries: Sequence[Entry]) -> Iterator[Finding]:

@@ -12,8 +12,10 @@ from typing import Any
 import pytest
 from hypothesis import HealthCheck, settings
 
+from distopt.report.figures.literal import Figure
 from distopt.schema import epochs
 from distopt.system.files import programs
+from tests.report.figures.labels import require_three_labels
 from tests.suite import IS_MAIN_PROCESS, ROOT, SCRATCH_VARIABLE
 
 pytest_plugins = ["tests.suite.ray_cluster", "tests.suite.shards", "tests.suite.scheduling"]
@@ -56,8 +58,9 @@ def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         if "shipped_epochs" not in getattr(item, "fixturenames", ()):
             patch.setitem(epochs.BY_DATASET, "digits", epochs.USUAL)
+        patch.setattr(Figure, "draw", _draw_and_check)
         if not item.get_closest_marker("figures"):
-            patch.setattr("distopt.report.figures.literal.Figure.savefig", _save_placeholder)
+            patch.setattr(Figure, "savefig", _save_placeholder)
         if item.get_closest_marker("vectorized"):
             patch.setattr("distopt.launchers.inprocess.engine_plan._is_short", lambda experiment, runs: False)
         return (yield)
@@ -68,8 +71,14 @@ def shipped_epochs() -> None:
     """Keep the digits' default epochs, as other processes do. Most tests need only a fifth of them."""
 
 
+def _draw_and_check(figure: Figure, renderer: Any, draw: Any = Figure.draw) -> None:
+    draw(figure, renderer)
+    require_three_labels(figure)
+
+
 def _save_placeholder(figure: Any, target: Any, **options: Any) -> None:
     """Stand in for `savefig` in tests that look at no picture: its layout and rendering take most of the time."""
+    require_three_labels(figure)
     if hasattr(target, "write"):
         target.write(b"not rendered")
     else:

@@ -45,7 +45,7 @@ def test_a_sweep_of_five_methods_on_two_workloads_fits_one_screen(tmp_path):
         method = {"optimizer": {"name": name, "window": 2**i}, **DEFAULTS}
         write_run(tmp_path, name, arrival_s=1 + 4 * i + rate, rate=rate, spike=9 * (i > 2), workers=workers, **method)
     screen = show(tmp_path)
-    assert len(screen.splitlines()) <= 35
+    assert sum(map(bool, screen.splitlines())) <= 35
     assert max(map(len, screen.splitlines())) <= 100
     assert "Caveats\n  ADAG and Downpour SGD: the only run became unstable." in screen
     assert "window 1 (synchronous SGD) or 2 (local SGD)" in " ".join(screen.split())

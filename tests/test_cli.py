@@ -57,7 +57,7 @@ def test_a_run_leaves_the_whole_contract(run: Path) -> None:
         *("config.yaml", "run.json", "summary.json", "model.npz", "commits.parquet", "evals.parquet", "plots"),
         *("preprocessing.npz", "commands.json"),
     }
-    assert {path.suffix for path in (run / "plots").iterdir()} == {".png", ".svg"}
+    assert {path.suffix for path in (run / "plots").iterdir()} == {".png"}
 
 
 def test_list_names_every_choice(tmp_path: Path) -> None:

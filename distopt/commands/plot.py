@@ -47,7 +47,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         " given, else ./plots, and in each run if these are few",
     )
     parser.add_argument("--split", choices=SPLITS, help="plot only this split; default: both")
-    parser.add_argument("--format", action="append", choices=("png", "svg", "pdf"), help="default: png and svg")
+    parser.add_argument("--format", action="append", choices=("png", "svg", "pdf"), help="repeatable; default: png")
     parser.add_argument("--width", type=_inches, help="column (3.4 in), page (7 in), or inches; default: by figure")
     parser.add_argument("--no-caption", action="store_true", help="omit the settings printed below each figure")
     parser.add_argument("--log-error", action="store_true", help="plot 1 − accuracy (or AUC, F1, R²) on a log axis")

@@ -279,5 +279,5 @@ def test_virtual_time_repeats_the_run(tmp_path, capsys):
     assert found["updates"] == 0
     assert abs(found["staleness mean"]) < 5
     assert 0 <= found["train loss over time, mean"] < 10
-    assert [path.rsplit(".")[-1] for path in printed["figures"]] == ["png", "svg"]
+    assert [path.rsplit(".")[-1] for path in printed["figures"]] == ["png"]
     assert (made.folder / "calibration" / "calibration.png").is_file()

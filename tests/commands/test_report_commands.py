@@ -171,7 +171,7 @@ def test_plot_of_one_run_with_another_axis_into_another_folder(sweep, tmp_path):
     assert call(plot, sweep / "agn-0", "--x", "bytes", "--metric", "loss", "--output", tmp_path / "out") == 0
     names = {path.name for path in (tmp_path / "out").iterdir()}
     drawn = ("overview", "convergence_bytes", "staleness", "distance", "timeline")
-    assert names == {f"{name}.{end}" for name in drawn for end in ("png", "svg")}
+    assert names == {f"{name}.png" for name in drawn}
     assert not (sweep / "agn-0" / "plots").exists()
 
 

@@ -25,7 +25,7 @@ Palette = Mapping[str, Look]  # by rival
 class Options(NamedTuple):
     """How figures are laid out and written; from `split` on, they are for figures of `--metric` over `--x`."""
 
-    formats: Sequence[str] = ("png", "svg")
+    formats: Sequence[str] = ("png",)
     width: float | None = None  # inches; None: one or two text columns, as a figure needs
     caption: bool = True
     names: Names = Names()

@@ -21,6 +21,7 @@ from distopt.report.figures.heatmap import difference_figure, efficiency_figure,
 from distopt.report.figures.histograms import staleness_figure
 from distopt.report.figures.looks import MANY
 from distopt.report.figures.momenta import momentum_figure
+from distopt.report.figures.options import Options, using
 from distopt.report.figures.plots import save
 from distopt.report.figures.profile import profile_figure
 from distopt.report.figures.progress import x_label
@@ -207,7 +208,8 @@ def test_many_configurations_of_few_methods_are_all_drawn(found, tmp_path):
     runs = [run for each in found.groups for run in each.runs]
     assert len(found.rows) > MANY
     said, chosen = list[str](), {"reference": "agn", "target": 0.7}
-    names = {path.stem for path in plot_runs(runs, tmp_path, "updates", ["accuracy"], **chosen, say=said.append)}
+    with using(Options(formats=["svg"])):
+        names = {path.stem for path in plot_runs(runs, tmp_path, "updates", ["accuracy"], **chosen, say=said.append)}
     assert said == []
     over_grid = {"grid", "grid_difference", "scaling", "sensitivity", "overview"}
     assert names == over_grid | {"convergence_updates", "staleness", "distance", "timeline", "temporal_efficiency"}

@@ -153,7 +153,7 @@ def test_names_stay_text_on_the_page_and_in_the_tables(tmp_path):
     html = (tmp_path / "study.html").read_text(encoding="utf-8")
     assert all(f'<p class="statement">{escape(name)}: ADAG' in html for name in names)
     assert "<h3>Performance profile</h3>" in html
-    assert {path.stem for path in tmp_path.glob("*.svg")} == {"map", "times", "profile"}
+    assert {path.stem for path in tmp_path.glob("*.png")} == {"map", "times", "profile"}
     assert not any("\n=" in path.read_text(encoding="utf-8") for path in tmp_path.glob("*.csv"))
     assert read_csv(tmp_path / "findings.csv", ["workload"])["workload"].tolist() == names
 

@@ -39,6 +39,7 @@ from distopt.errors import ResultsError, listed
 from distopt.metrics import convergence, efficiency
 from distopt.migrations.directions import describe_guess
 from distopt.records import Metric
+from distopt.runs.commands import read_commands
 from distopt.runs.results import Run
 from distopt.schema.costs import AXES, TIME, Axis
 from distopt.settings import TEXT, number, one_of, or_null, problem
@@ -79,16 +80,17 @@ class Comparison(NamedTuple):
         """Return the comparison whose rows have the columns `ORDERS`."""
         return self if self.orders is None else self._replace(rows=self.rows.join(self.orders), orders=None)
 
-    @property
-    def main(self) -> int:
-        """The position of the group to look at first: a tuning before other runs, and then the largest."""
-        sizes = [(bool(each.tuning), len(each.labels)) for each in self.groups]
-        return sizes.index(max(sizes))
+    def put_latest_first(self) -> "Comparison":
+        """Return the comparison with its groups in the order in which to look at them; see `_weigh_group`."""
+        order = sorted(range(len(self.groups)), key=lambda i: _weigh_group(self.groups[i]), reverse=True)
+        tables = self.tables
+        rows = pd.concat([tables[i][1] for i in order])
+        return self._replace(rows=rows, groups=[self.groups[i] for i in order], chosen=[self.chosen[i] for i in order])
 
     @property
     def axis(self) -> Axis:
-        """The cost by which that group is ranked."""
-        return self.groups[self.main].axis
+        """The cost by which the group to look at first is ranked."""
+        return max(self.groups, key=_weigh_group).axis
 
     @property
     def goals(self) -> list[Goal]:
@@ -183,6 +185,15 @@ def compare_runs(
         table[name] = table.pop(name)
     shown = table.drop(columns=[*ORDERS]).assign(**tabulate_settings(groups))
     return Comparison(shown, groups, chosen, table[[*ORDERS]])
+
+
+def _weigh_group(group: Group) -> tuple[bool, str, bool]:
+    """Return what puts tunings first, then sweeps from the latest on, and single runs last."""
+    starts = []
+    for configuration in group.configurations:
+        commands = read_commands(configuration.runs[-1].folder)
+        starts += [command.started for command in commands if command.is_sweep]
+    return bool(group.tuning), max(starts, default=""), len(group.labels) > 1
 
 
 def _ask_question(group: Group, asked: Question) -> Group:

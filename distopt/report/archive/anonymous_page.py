@@ -25,6 +25,7 @@ HARDWARE = ("cpu", "cores", "memory_bytes")
 
 def build_page_content(comparison: Comparison, recipe: Recipe) -> dict[str, Any]:
     """Return the variables of the report's template."""
+    comparison = comparison.put_latest_first()  # the order of the page's runs
     with using(Options(caption=False)):  # a picture cannot be searched for paths; the page has the caption as text
         values = content(comparison, [], Path())
     drawn = [text for group in comparison.groups if not group.tuning for text in (group.name, *group.labels)]

@@ -44,6 +44,7 @@ def list_answers(comparison: Comparison) -> list[dict[str, Any]]:
     first, *others = (_describe_ranking(ranking, names) for ranking in rankings)
     first["costs"] = _tabulate_costs(timed, index_rows(comparison), names)
     for answer in others:
+        answer["is_folded"] = True
         answer["settings"] = [] if answer["settings"] == first["settings"] else answer["settings"]
         answer["caveats"] = [line for line in answer["caveats"] if line not in first["caveats"]]
     if pools := pooled.rank_pools(comparison.groups):

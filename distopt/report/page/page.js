@@ -154,6 +154,6 @@ find("#axes").append(...Object.keys(data.groups[0].axes).map((value, i) => {
   return make("label", { className: "segment" }, input, make("span", {}, value));
 }));
 listen();
-openGroup(data.main).then(() => requestAnimationFrame(() => {
+openGroup(0).then(() => requestAnimationFrame(() => {
   document.documentElement.dataset.drawn = performance.now().toFixed(0); // milliseconds since the page was opened
 }));

@@ -101,11 +101,9 @@ COLUMNS = OF_CONFIGURATIONS | {
     "failed": Column("trials\nfailed", Unit.COUNT),
     "default": Column("with\ndefaults"),
     "special_case": Column("special\ncase", Unit.WORDS),
-    "speed_ratio": Column("times as fast as\nthe reference"),
     # advice
     "update_s": Column("time per\nupdate (s)"),
     "bytes_per_s": Column("traffic\nper s", Unit.BYTES),
-    "place": Column("rank in\nthe study", Unit.WORDS),
     "speedup": Column("speed-up over\none worker"),
     "best_value": Column("best value\nseen"),
     "bytes_worker": Column("memory of\na worker", Unit.BYTES),

@@ -28,13 +28,6 @@ def escaped(text: str) -> str:
     return _NUMBERED.sub(r"\1\\\2", line)
 
 
-def code(text: str) -> str:
-    """Return a text as inline code."""
-    fence = "`" * (1 + max(map(len, re.findall("`+", text)), default=0))
-    room = " " * ("`" in text)
-    return f"{fence}{room}{printable(text)}{room}{fence}" if text else ""
-
-
 def table(
     names: Sequence[str], cells: Sequence[Sequence[str]], right: Sequence[bool], bold: Collection[tuple[int, int]] = ()
 ) -> str:

@@ -140,6 +140,13 @@ def test_a_newer_format_is_refused_by_name_and_left_as_it_is(stored, capsys, kin
 
 
 @pytest.mark.parametrize("stored", ["0.11"], indirect=True)
+def test_a_damaged_table_of_a_study_is_named_and_skipped(stored):
+    pd.read_csv("study/workloads.csv").assign(overrides="my notes").to_csv("study/workloads.csv", index=False)
+    (problem,) = gather(["study"]).problems
+    assert "searches: its result cannot be read (my: cannot be parsed" in problem
+
+
+@pytest.mark.parametrize("stored", ["0.11"], indirect=True)
 def test_a_study_of_a_newer_format_is_not_opened(stored, capsys):
     (stored / "study" / "study.format.json").write_text('{"format": 99}')
     assert main(["compare", "study"]) == 1

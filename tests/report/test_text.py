@@ -50,7 +50,6 @@ def test_markdown_shows_any_name(name: str) -> None:
     assert shown("th", table) == shown("td", table) == [name]
     line = markdown.escaped(name)
     assert shown("p", line) == shown("h2", f"## {line}") == shown("li", f"- {line}") == [name]
-    assert shown("code", markdown.code(name)) == [name]
 
 
 def test_markdown_that_needs_no_escapes_has_none() -> None:

@@ -128,6 +128,8 @@ def cells(parts: Sequence[Part]) -> dict[Key, dict[str, list[float]]]:
                 places = record.standings.ranked
                 found[((group.name, name),)] = {place.name: [place.estimate.interval.value] for place in places}
             continue
+        if group.tuning and group.tuning.records[0].study:  # whose file has given these workloads no target
+            continue
         keys = locate_in_grid(group.configurations)
         kind = COSTS[group.axis]
         for configuration, key, cost in zip(group.configurations, keys, rows[kind.column], strict=True):

@@ -12,7 +12,7 @@ from distopt.analysis.tuning import record
 from distopt.analysis.tuning.record import Membership, Record
 from distopt.analysis.tuning.result import TuningResult
 from distopt.analysis.tuning.study_files import TABLES
-from distopt.errors import ResultsError
+from distopt.errors import ConfigError, ResultsError
 from distopt.migrations.studies import upgrade_study
 from distopt.schema.overrides import Overrides
 from distopt.schema.run import NAME
@@ -73,7 +73,7 @@ def read_study(folder: Path, beside_runs: Sequence[Record] = ()) -> list[Record]
         stored = upgrade_study(folder / SEARCHES, TABLES["workloads"].find(folder), TABLES["findings"].find(folder))
         latest = {each.folder: each for each in beside_runs}
         return [replace(latest.get(each.folder, each), study=each.study) for each in _parse_workloads(folder, stored)]
-    except BROKEN as error:
+    except (*BROKEN, ConfigError) as error:
         remedy = "repeat the study's command to write it again"
         raise ResultsError(f"{folder / SEARCHES}: its result cannot be read ({reason(error)}); {remedy}") from None
 

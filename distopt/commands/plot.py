@@ -93,6 +93,7 @@ def _draw(args: argparse.Namespace, sources: "Sources", found: "Comparison", dra
     from distopt.report.figures.animation import animate
     from distopt.report.figures.looks import MANY
     from distopt.report.figures.names import tags
+    from distopt.report.figures.options import current
     from distopt.report.figures.plots import plot_run, write
     from distopt.schema.costs import AXES
 
@@ -104,7 +105,8 @@ def _draw(args: argparse.Namespace, sources: "Sources", found: "Comparison", dra
     count = len({path.stem for path in written})
     say(f"{count} figure{'s' * (count > 1)} in {folder}")
     for tag, group in zip(tags(groups), groups, strict=True) if groups[1:] else ():
-        say(f"  *_{tag}: {listed(group.optimizers, 5)}" + f" ({group.name})" * bool(group.name))
+        setting = f" ({current().names.name_heading(group.name)})" if group.name else ""
+        say(f"  *_{tag}: {listed(group.optimizers, 5)}{setting}")
     if groups and not args.output and 0 < len(sources.runs) <= MANY:  # with more runs this takes long
         for run in sources.runs:
             plot_run(run, run.folder / "plots", args.x, written)

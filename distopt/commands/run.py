@@ -299,4 +299,4 @@ def _save_folder_table(output: Path, sweep: "Sources", comparison: "Comparison")
     if {run.folder.resolve() for run in sources.every} <= {run.folder.resolve() for run in sweep.every}:
         return compare.save_tables(comparison, output)
     skipped(sources.problems, f"{len(sources.every)} in the saved table")
-    return f"{compare.save_tables(compare_runs(sources), output)}, with the folder's other runs"
+    return f"{compare.save_tables(compare_runs(sources), output)}, with earlier runs"

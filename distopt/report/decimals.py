@@ -11,6 +11,12 @@ MOST_DECIMALS = 6  # numbers that need more all get an exponent
 OUTLIER = 1e6  # from here on a number gets an exponent, as that of an unstable run does
 BYTES = {1000**power: unit for power, unit in enumerate(("B", "kB", "MB", "GB", "TB", "PB"))}
 COUNTS = {10**6: "million", 10**9: "billion"}
+TIED = "a mean has no interval if most of its seeds end at the same value"
+
+
+def is_tied(mean: Interval, seeds: int) -> bool:
+    """Return whether a mean lacks an interval although it has the seeds for one."""
+    return seeds > 1 and math.isfinite(mean.value) and math.isnan(mean.low)
 
 
 def format_means(means: Sequence[Interval]) -> list[str]:

@@ -26,6 +26,7 @@ COSTS: dict[Axis, CostKind] = {
     "epochs": CostKind("epochs", "Epochs", "epochs_to_hold", needs="data"),
 }
 AXES = tuple(COSTS)
+ROUNDS = COSTS["updates"]._replace(noun="rounds", title="Rounds")  # where every update is one
 
 
 def refuse_cost(axis: Axis, *, has_data: bool, has_text: bool) -> str | None:

@@ -6,6 +6,7 @@ import shlex
 from dataclasses import replace
 from itertools import product
 
+import numpy as np
 import pandas as pd
 import pytest
 
@@ -14,6 +15,7 @@ from distopt.analysis.comparison.sources import gather
 from distopt.analysis.findings import KINDS, Finding
 from distopt.analysis.tuning.record import Record
 from distopt.analysis.tuning.result import TuningResult
+from distopt.cli import main
 from distopt.commands.best import render_best
 from distopt.records import Event
 from distopt.report.answer.commands import wrap_command
@@ -108,6 +110,31 @@ def test_of_settings_that_all_miss_the_one_that_ends_best_is_shown(tmp_path):
     for rate, final in ((0.1, 0.3), (0.2, 0.7)):
         write_run(tmp_path, "adag", final, rate=rate)
     assert read_statements(tmp_path, target=0.8) == ["AGN leads. ADAG misses the target, ending at 0.7."]
+
+
+@pytest.mark.parametrize(("final", "is_told"), [(0.78, True), (0.8, False)])
+def test_a_rival_that_holds_the_target_and_ends_short_of_it_is_told(tmp_path, capsys, final, is_told):
+    for name, accuracies in {"agn": [0.1, 0.9, 0.9, 0.9], "adag": [0.1, 0.9, 0.9, final]}.items():
+        times = np.repeat([0.0, 1.0 if name == "adag" else 2.0, 4.0, 9.0], 2)
+        rows = folders.evals(points=4).assign(time_s=times, accuracy=np.repeat(accuracies, 2))
+        folders.write(tmp_path / name, settings=folders.config(name), eval_rows=rows)
+    (statement,) = read_statements(tmp_path, target=0.8)
+    assert statement.startswith("ADAG leads.")
+    assert statement.endswith("ADAG falls back, ending at 0.78.") == is_told
+    assert "AGN falls" not in statement
+    assert main(["compare", str(tmp_path), "--target", "0.8"]) == 0
+    assert ("adag *" in capsys.readouterr().out) == is_told
+
+
+@pytest.mark.parametrize(
+    ("finals", "is_told"), [([0.9, 0.9, 0.9, 0.91], True), ([0.9, 0.91, 0.92], False), ([0.9], False)]
+)
+def test_a_mean_without_an_interval_has_a_reason(tmp_path, capsys, finals, is_told):
+    for seed, final in enumerate(finals):
+        write_run(tmp_path, "agn", final, seed=seed)
+    assert main(["compare", str(tmp_path)]) == main(["compare", str(tmp_path), "--table", "best"]) == 0
+    texts = " ".join((show(tmp_path) + capsys.readouterr().out).split())
+    assert texts.count("no interval if most of its seeds end at the same value") == 3 * is_told
 
 
 def test_a_near_miss_is_not_rounded_to_the_target(tmp_path):

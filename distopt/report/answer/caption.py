@@ -10,13 +10,14 @@ from distopt.analysis.standings import Ranking
 from distopt.errors import listed
 from distopt.report.answer.table import ABSENT, FAILED
 from distopt.report.answer.wording import find_shared_cost, join_names, name_count, name_measure, name_shared_metric
+from distopt.report.decimals import TIED, is_tied
 from distopt.report.labels import Names
 from distopt.runs.results import Run
-from distopt.schema.costs import COSTS, TIME
+from distopt.schema.costs import TIME
 from distopt.schema.titles import title_key
 
 
-def describe_quantity(ranking: Ranking) -> str:
+def describe_quantity(ranking: Ranking, names: Names) -> str:
     """Return what the cells are, as in `Simulated seconds to reach and hold test accuracy ≥ 0.95`."""
     measures = [standings.measure for standings in ranking.workloads]
     metric = name_shared_metric(ranking) or "value"
@@ -24,7 +25,7 @@ def describe_quantity(ranking: Ranking) -> str:
         return f"Final {metric}"
     shared, *others = set(map(name_measure, measures))
     axis = find_shared_cost(ranking)
-    cost = COSTS[axis].title if axis else "Cost"
+    cost = names.find_cost(axis).title if axis else "Cost"
     if axis == TIME and all(measure.is_simulated for measure in measures):
         cost = f"Simulated {cost.lower()}"
     quantity = f"{cost} to reach and hold {f'the {metric} in parentheses' if others else shared}"
@@ -63,7 +64,7 @@ def _count_trials(ranking: Ranking, names: Names) -> str:
 
 def write_caption(ranking: Ranking, names: Names, best_mark: str = "Bold") -> str:
     """Return a caption that needs no further text; it calls the best cells by `best_mark`."""
-    sentences = ["; ".join(filter(None, [describe_quantity(ranking), _describe_statistics(ranking)]))]
+    sentences = ["; ".join(filter(None, [describe_quantity(ranking, names), _describe_statistics(ranking)]))]
     if conditions := _describe_conditions(ranking, names):
         sentences.append(f"Setup: {conditions}")
     if evaluated := _describe_evaluated(ranking):
@@ -122,7 +123,7 @@ def _describe_conditions(ranking: Ranking, names: Names) -> str:
     """Return the experiment of the table. That it was simulated is said here, unless the quantity says so."""
     setups = _list_setups(ranking)
     phrases = [names.name_contender(names.only_optimizer or ""), *describe_experiment(setups, names.name_in_sentence)]
-    if find_shared(setups).get(CLOCK) == "virtual" and not describe_quantity(ranking).startswith("Simulated"):
+    if find_shared(setups).get(CLOCK) == "virtual" and not describe_quantity(ranking, names).startswith("Simulated"):
         phrases.append("simulated")
     return ", ".join(filter(None, phrases))
 
@@ -146,7 +147,12 @@ def _describe_statistics(ranking: Ranking) -> str:
     is_chosen = has_interval and any(place.entry.selection.searches == 1 for place in ranking.places)
     unit = " at the chosen setting" if is_chosen else ""
     counted = (phrase + name_count(seeds, "seed") + unit if seeds else phrase for phrase, seeds in phrases.items())
-    return ", or ".join(counted)
+    notes = [", or ".join(counted)]
+    for standings in ranking.workloads:
+        has_ties = any(is_tied(place.estimate.interval, place.entry.seeds) for place in standings.places)
+        if has_ties and not standings.measure.is_timed and TIED not in notes:
+            notes.append(TIED)
+    return "; ".join(notes)
 
 
 def _describe_selection(ranking: Ranking, names: Names) -> Iterator[str]:

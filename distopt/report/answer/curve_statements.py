@@ -12,6 +12,7 @@ from distopt.analysis.verdicts import Verdict
 from distopt.report.answer.verdict_words import (
     SETBACKS,
     describe_ends,
+    describe_fallbacks,
     describe_special_cases,
     format_margin,
     format_range,
@@ -48,6 +49,7 @@ def describe_curve(curve: Sequence[Standings], names: Names) -> list[str]:
     lines = [_describe_lead(curve, names)]
     lines += _locate_sentences([describe_special_cases(standings, names) for standings in curve], curve, names)
     lines += _describe_verdicts(curve, names)
+    lines += _locate_sentences([describe_fallbacks(standings, names) for standings in curve], curve, names)
     lines += _describe_setbacks(curve, names)
     lines += _locate_sentences([qualify_verdicts(standings) for standings in curve], curve, names)
     return [f"{line}." for line in lines if line]
@@ -134,7 +136,9 @@ def _describe_verdicts(curve: Sequence[Standings], names: Names) -> Iterator[str
         clauses = []
         for party in parties:
             clause = f"{_name_contenders(party, names)} {_name_points(party.positions, curve, names)}"
-            clauses.append(clause if verdict is Verdict.LEVEL else f"{clause} ({format_range(party.places, measure)})")
+            if verdict is not Verdict.LEVEL:
+                clause += f" ({format_range(party.places, measure, names)})"
+            clauses.append(clause)
         if not clauses:
             continue
         if verdict is Verdict.LEVEL:

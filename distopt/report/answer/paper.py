@@ -12,10 +12,10 @@ from distopt.report.answer.printed import render_latex
 from distopt.report.answer.screen import format_answer
 from distopt.report.answer.wording import name_count
 from distopt.report.labels import choose_names
-from distopt.schema.costs import COSTS
+from distopt.schema.costs import COSTS, ROUNDS
 from distopt.system.files.generated import GeneratedFile
 
-_CAPTION = f"(Final|Simulated seconds|Cost|{'|'.join(kind.title for kind in COSTS.values())}) [^\n]*\n"
+_CAPTION = f"(Final|Simulated seconds|Cost|{'|'.join(kind.title for kind in (*COSTS.values(), ROUNDS))}) [^\n]*\n"
 LATEX_TABLE = GeneratedFile("answer.tex", rf"\\begin.table\*?.\n\\centering\n\\caption.{_CAPTION}.*\\end.table\*?.\n\Z")
 MARKDOWN_TABLE = GeneratedFile("answer.md", rf"{_CAPTION}\n(\|[^\n]*\n)+\Z")
 

@@ -14,6 +14,7 @@ from distopt.report.answer.verdict_words import (
     NAMED,
     SETBACKS,
     describe_ends,
+    describe_fallbacks,
     describe_special_cases,
     format_margin,
     format_range,
@@ -28,7 +29,7 @@ from distopt.report.answer.verdict_words import (
 from distopt.report.answer.wording import join_clauses, join_names, name_workload
 from distopt.report.decimals import format_means, format_medians
 from distopt.report.labels import Names
-from distopt.schema.costs import COSTS, TIME
+from distopt.schema.costs import TIME
 
 FEWEST_POINTS = 3  # of a curve that gets one statement; fewer get one each
 
@@ -67,6 +68,7 @@ def describe_standings(standings: Standings, names: Names) -> str:
     for verdict, heading in ((Verdict.BEHIND, "Behind"), (Verdict.UNTESTED, "Too few seeds for a verdict")):
         if rivals := list_rivals(standings, verdict):
             sentences.append(f"{heading}: {_describe_gaps(rivals, standings.measure, names)}")
+    sentences += describe_fallbacks(standings, names)
     sentences += _describe_setbacks(standings, names)
     sentences += qualify_verdicts(standings)
     return " ".join(f"{sentence}." for sentence in sentences)
@@ -85,7 +87,7 @@ def describe_top(standings: Standings, names: Names) -> list[str]:
         measure = standings.measure
         quality = "be as good" if not measure.is_timed else "be as fast"
         if measure.is_timed and measure.axis != TIME:
-            quality = f"need as few {COSTS[measure.axis].noun}"
+            quality = f"need as few {names.find_cost(measure.axis).noun}"
         sentences.append(f"Open: {_name_rivals(still_open, measure, names)} may {quality}")
     return sentences
 
@@ -97,9 +99,9 @@ def _describe_lead(standings: Standings, names: Names) -> str:
 
 
 def _describe_gaps(places: Sequence[Place], measure: Measure, names: Names) -> str:
-    verb, extent = name_factor(measure)
+    verb, extent = name_factor(measure, names)
     if len(places) > NAMED:
-        gaps = f"{verb if measure.is_timed else 'end'} {format_range(places, measure)}"
+        gaps = f"{verb if measure.is_timed else 'end'} {format_range(places, measure, names)}"
         return f"{_name_places(places, names, in_sentence=True)} {gaps}"
     first, *others = places
     gap = _format_gap(first, measure)

@@ -7,9 +7,10 @@ from distopt.analysis.evidence import MARGIN, Setback
 from distopt.analysis.findings import KINDS, Effect, name_kind
 from distopt.analysis.standings import Measure, Place, Standings
 from distopt.analysis.verdicts import Verdict
+from distopt.metrics.statistics import ROUNDING
 from distopt.report.answer.wording import join_names
 from distopt.report.labels import Names
-from distopt.schema.costs import COSTS, TIME
+from distopt.schema.costs import TIME
 
 NAMED = 4  # contenders whose gaps a statement gives one by one
 #: what is said of one contender, and of several
@@ -72,9 +73,11 @@ def suggest_evidence(places: Sequence[Place], measure: Measure) -> str:
     return f"more {'evaluations' if measure.is_timed else 'seeds'} may decide"
 
 
-def name_factor(measure: Measure) -> tuple[str, str]:
+def name_factor(measure: Measure, names: Names) -> tuple[str, str]:
     """Return the words around a ratio of costs, as in `take 2.1 times as long`."""
-    return ("take", "as long") if measure.axis == TIME else ("need", f"as many {COSTS[measure.axis].noun}")
+    if measure.axis == TIME:
+        return "take", "as long"
+    return "need", f"as many {names.find_cost(measure.axis).noun}"
 
 
 def format_size(place: Place, measure: Measure) -> str:
@@ -94,8 +97,24 @@ def name_side(place: Place) -> str:
     return "higher" if place.gap.interval.value > 0 else "lower"
 
 
+def describe_fallbacks(standings: Standings, names: Names) -> Iterator[str]:
+    """Yield who has held the target, but whose mean final value is short of it."""
+    target, better = standings.measure.target, standings.measure.better
+    if target is None:
+        return
+    places = []
+    for place in standings.places:
+        shortfall = place.entry.final - target if better == "lower" else target - place.entry.final
+        if not place.estimate.setback and shortfall > ROUNDING * abs(target):
+            places.append(place)
+    if places:
+        subject = join_names([names.name_in_sentence(place.name, is_first=place is places[0]) for place in places])
+        verb = "falls" if len(places) == 1 else "fall"
+        yield f"{subject} {verb} back, ending at {describe_ends(places, target)}"
+
+
 def describe_ends(places: Sequence[Place], target: float) -> str:
-    """Return the final values of some places that missed a target."""
+    """Return the final values of some places that end short of a target."""
     finals = [place.entry.final for place in places]
     if len(finals) > NAMED:
         return f"{_format_end(min(finals), target)} to {_format_end(max(finals), target)}"
@@ -116,8 +135,9 @@ def format_margin(places: Sequence[Place], measure: Measure) -> str:
     return f"{100 * (MARGIN - 1):.0f} %" if measure.is_timed else f"{max(place.gap.margin for place in places):.2g}"
 
 
-def format_range(places: Sequence[Place], measure: Measure) -> str:
+def format_range(places: Sequence[Place], measure: Measure, names: Names) -> str:
     """Return the gaps of some places, as in `1.5 to 3.0 times as long` or `0.02 to 0.1 lower`."""
     ordered = sorted(places, key=lambda place: abs(place.gap.interval.value))
     sizes = " to ".join(dict.fromkeys(format_size(place, measure) for place in (ordered[0], ordered[-1])))
-    return f"{sizes} times {name_factor(measure)[1]}" if measure.is_timed else f"{sizes} {name_side(ordered[-1])}"
+    _, extent = name_factor(measure, names)
+    return f"{sizes} times {extent}" if measure.is_timed else f"{sizes} {name_side(ordered[-1])}"

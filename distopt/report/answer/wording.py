@@ -41,9 +41,9 @@ def name_measure(measure: Measure) -> str:
     return f"{metric} {'≤' if measure.better == 'lower' else '≥'} {measure.target:.15g}"
 
 
-def name_cost(axis: Axis) -> str:
+def name_cost(axis: Axis, names: Names) -> str:
     """Return the heading of the cost to a target."""
-    return "time to hold (s)" if axis == TIME else f"{COSTS[axis].noun} to hold"
+    return "time to hold (s)" if axis == TIME else f"{names.find_cost(axis).noun} to hold"
 
 
 def find_shared_cost(ranking: Ranking) -> Axis | None:

@@ -14,9 +14,11 @@ from distopt.analysis.comparison.rows import HELD
 from distopt.analysis.comparison.samples import told
 from distopt.analysis.comparison.tuned import rank_tuning
 from distopt.analysis.goal import HOLD
+from distopt.metrics.statistics import Interval
 from distopt.report.answer.caveats import list_caveats, list_details
 from distopt.report.answer.statements import list_statements
 from distopt.report.columns import NEED_TARGET, Unit, find_unit
+from distopt.report.decimals import TIED, is_tied
 from distopt.report.labels import Names
 
 FELL_BACK = "*"  # after the label of a row that holds the target later than it first reached it, or ends short of it
@@ -41,6 +43,10 @@ def explain_table(group: Group, rows: pd.DataFrame, shown: pd.DataFrame, names: 
     else:
         unequal = "; ".join(describe_unequal(read_setups(group.runs), names.name_in_sentence).values())
         lines = [*_explain_sweep(group, rows, shown), unequal, describe_sharing(group.runs) or ""]
+    for row in rows.to_dict("records") if "final" in shown else ():
+        mean = Interval(row["final"], row["final_low"], row["final_high"])
+        if is_tied(mean, row["seeds"]) and TIED not in lines:
+            lines.append(TIED)
     return list(filter(None, [*lines, told(group.left_out)]))
 
 

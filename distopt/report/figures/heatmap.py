@@ -78,13 +78,18 @@ def grid_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
 
     Colours are logarithmic if values are steep. None if no optimizer has two numbers of workers and two windows.
     """
-    tables, in_range, decades = _tabulate_finals(group, rows)
-    if not tables:
-        return None
+    tables = _tabulate_workers(group, rows)
+    return draw_finals(tables, group, rows) if tables else None
+
+
+def draw_finals(tables: Tables, group: Group, rows: pd.DataFrame, note: str = "") -> Figure:
+    """Draw some tables of a comparison's final values on one scale. The better, the darker."""
+    scaled, in_range, decades = _scale_finals(tables, group, rows)
     every = np.concatenate([table.to_numpy().ravel() for table in in_range.values()])
-    figure, _ = draw_maps(tables, every[np.isfinite(every)], _text(rows, decades), "YlGnBu")
+    colors = "YlGnBu_r" if rows["better"].iloc[0] == "lower" else "YlGnBu"
+    figure, _ = draw_maps(scaled, every[np.isfinite(every)], _text(rows, decades), colors)
     figure.suptitle(f"final {rows['metric'].iloc[0]}, mean over runs", fontsize=9)
-    add_caption(figure, group.configurations)
+    add_caption(figure, group.configurations, note)
     return figure
 
 
@@ -105,7 +110,7 @@ def difference_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     Orange where the optimizer is ahead, purple where the reference is. The reference is that of the comparison if it
     has such a grid, else the first optimizer. None if fewer than two optimizers have a grid.
     """
-    tables, in_range, decades = _tabulate_finals(group, rows)
+    tables, in_range, decades = _scale_finals(_tabulate_workers(group, rows), group, rows)
     labels = {c.label: c.contender for c in group.configurations}
     named = [labels[label] for label in rows["reference"].dropna() if labels[label] in tables]
     if len(tables) < 2:
@@ -125,10 +130,13 @@ def difference_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
     return figure
 
 
-def _tabulate_finals(group: Group, rows: pd.DataFrame) -> tuple[Tables, Tables, bool]:
-    """Return the final values over the grid, those that set the colour scale, and whether both are in decades."""
+def _tabulate_workers(group: Group, rows: pd.DataFrame) -> Tables:
     axes = {"index": "workers", "columns": "window (local steps)"}
-    tables = {name: table.rename_axis(**axes) for name, table in over_grid(group, rows).items()}
+    return {name: table.rename_axis(**axes) for name, table in over_grid(group, rows).items()}
+
+
+def _scale_finals(tables: Tables, group: Group, rows: pd.DataFrame) -> tuple[Tables, Tables, bool]:
+    """Return final values to draw, those that set the colour scale, and whether both are in decades."""
     low, high = find_row_limits(group.configurations, rows)
     in_range = {name: table.where((table >= low) & (table <= high)) for name, table in tables.items()}
     values = np.concatenate([[], *(table.to_numpy(float).ravel() for table in in_range.values())])

@@ -13,14 +13,15 @@ from distopt.report.figures.literal import Figure
 from distopt.report.figures.options import current
 from distopt.report.figures.style import add_caption, name_axis
 from distopt.schema import GROUPS
-from distopt.schema.costs import COSTS, TIME
+from distopt.schema.costs import TIME
 
 
 def name_goal(goal: Goal) -> str:
     """Return the label of the axis with the tuned result."""
     if goal.target is None:
         return name_axis(goal.reported, goal.metric.name)
-    label = f"{COSTS[goal.axis].noun} to {goal.measure.replace('_', ' ')} {goal.target:.15g}"
+    cost = current().names.find_cost(goal.axis)
+    label = f"{cost.noun} to {goal.measure.replace('_', ' ')} {goal.target:.15g}"
     return name_axis(f"{label} (s)" if goal.axis == TIME else label, goal.axis)
 
 

@@ -67,7 +67,7 @@ def _describe_pools(pools: Sequence[Standings], names: Names) -> dict[str, Any]:
 def _describe_ranking(ranking: Ranking, names: Names) -> dict[str, Any]:
     table = turn_curve(format_ranking(ranking, names), ranking, names)
     return {
-        "question": _ask_question(ranking),
+        "question": _ask_question(ranking, names),
         "statements": list_statements(ranking.workloads, names),
         "caption": write_caption(ranking, names),
         "table": table,
@@ -91,19 +91,19 @@ def _tabulate_costs(workloads: Sequence[Standings], rows: Rows, names: Names) ->
         for standings in filter(attrgetter("is_contested"), workloads):
             own = {i: costs[i] for i, (each, _) in enumerate(found) if each is standings and 0 < costs[i] < math.inf}
             table.bold.extend((i, len(table.headings)) for i, cost in own.items() if cost == min(own.values()))
-        table.headings.append(name_cost(axis))
+        table.headings.append(name_cost(axis, names))
         for row, cell in zip(table.rows, format_costs([UNKNOWN._replace(value=c) for c in costs], axis), strict=True):
             row.append(cell)
     return table if table.headings[1:] else None
 
 
-def _ask_question(ranking: Ranking) -> str:
+def _ask_question(ranking: Ranking, names: Names) -> str:
     measures = [standings.measure for standings in ranking.workloads]
     is_timed = all(measure.is_timed for measure in measures)
     if len(ranking.contenders) == 1:
         return "How soon is the target reached?" if is_timed else "How does training end?"
     if is_timed and (axis := find_shared_cost(ranking)) != TIME:
-        return f"Which reaches the target with the {f'fewest {COSTS[axis].noun}' if axis else 'least cost'}?"
+        return f"Which reaches the target with the {f'fewest {names.find_cost(axis).noun}' if axis else 'least cost'}?"
     if is_timed:
         return "Which optimizer reaches the target first?"
     if any(measure.is_timed for measure in measures):

@@ -155,7 +155,7 @@ def test_profile_and_sensitivity(found):
     assert axes.lines[0].get_ydata()[-1] == 1
     assert axes.lines[0].get_label().startswith("adag (1.00)")
     (windows,) = sensitivity_figure(*found.parts[0]).axes
-    assert (windows.get_xlabel(), windows.get_ylabel()) == ("optimizer.window", "final validation accuracy")
+    assert (windows.get_xlabel(), windows.get_ylabel()) == ("window", "final validation accuracy")
     assert len(windows.containers) == 6  # two optimizers, three numbers of workers
 
 

@@ -209,7 +209,8 @@ def test_a_method_goes_through_a_papers_experiments_to_its_archive(tmp_path, mon
     with zipfile.ZipFile("results/archive.zip") as archive:
         assert archive.read("project/clipped.py") == Path("clipped.py").read_bytes()
         script = archive.read("project/commands.sh")
-    assert script.count(b"\n# made by: distopt run -m ") == 3
+    assert script.count(b"\n# made by: distopt run -m ") == 2
+    assert b"distopt tune " in script
     fingerprints = {distopt.load(file.parent).info["fingerprint"] for file in Path("results").glob("*/*/run.json")}
     assert script.count(b"\ndistopt run -m ") == len(fingerprints)  # the sweeps have some runs in common
 

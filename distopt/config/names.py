@@ -70,11 +70,12 @@ def check_overrides(overrides: Sequence[str], folder: str | None = None, optiona
                 problems.append(f"{key}: {parent} holds only what you add; write +{override.input_line}")
                 continue
             close = nearest(key, keys(there))
+            is_off = _siblings(there, parent) == ["name"]  # as `compression=none` is; what lacks is then the choice
             if plugins.named(
                 {parent: {"name": OmegaConf.select(there, f"{parent}.name") if parent in GROUPS else None}}
             ):
                 problems.append(unknown(key, name, _siblings(there, parent), "key"))
-            elif (close or "").rpartition(".")[2] != last and (others := _with(key)):
+            elif (is_off or (close or "").rpartition(".")[2] != last) and (others := _with(key)):
                 problems.append(f"{key}: no such key; it belongs to {key.partition('.')[0]}={listed(others)}")
             else:
                 problems.append(unknown(key, name, _siblings(there, parent), "key", close))

@@ -182,9 +182,12 @@ def _measure_cost(configuration: Configuration, goal: Goal, axis: Axis) -> float
 
 
 def _mark_points(axes: Axes, points: pd.DataFrame) -> None:
-    for point in points.dropna(subset=["x", "value"]).to_dict("records"):
-        place = point["x"], point["value"]
-        axes.annotate(point["mark"], place, (4, 3), textcoords="offset points", fontsize=6, color="0.3")
+    """Write its value to the right of each point, on the side that its line leaves free."""
+    ordered = points.dropna(subset=["x", "value"]).sort_values("x")
+    ordered["rises"] = ordered.groupby("line")["value"].diff(-1) < 0
+    for point in ordered.to_dict("records"):
+        place, offset = (point["x"], point["value"]), (4, -8 if point["rises"] else 3)
+        axes.annotate(point["mark"], place, offset, textcoords="offset points", fontsize=6, color="0.3")
 
 
 def _format_costs(axes: Axes, axis: Axis) -> None:

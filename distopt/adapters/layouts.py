@@ -46,7 +46,9 @@ def candidates(shape: tuple[int, ...], channels: str | None, *, pytorch: bool) -
         return [first, FLAT, LEADING, SAME] if pytorch else [SAME, FLAT, TRAILING, LEADING, TO_FIRST]
     moved, opposite = (TO_LAST, TO_FIRST) if channel_axis(shape, channels) == 0 else (TO_FIRST, TO_LAST)
     preferred = [moved, SAME] if pytorch and channels == "last" else [SAME, moved]
-    return [*preferred, FLAT, *[TRAILING] * (not pytorch), LEADING, *[opposite] * (channels == "auto")]
+    reshaped = [FLAT, LEADING] if pytorch else [FLAT, TRAILING, LEADING]
+    guessed = [opposite] if channels == "auto" else []
+    return [*preferred, *reshaped, *guessed]
 
 
 def doubts(shape: tuple[int, ...], channels: str | None, convolved: int | None) -> list[str]:

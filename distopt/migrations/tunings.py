@@ -7,6 +7,7 @@ from distopt.migrations.findings import upgrade_findings
 from distopt.migrations.labels import parse_label
 from distopt.migrations.settings import estimate_request
 from distopt.schema import GROUPS, SETTINGS
+from distopt.schema.overrides import Overrides
 
 RETIRED = ("clients.legacy", "legacy_kernels")
 LACKING: Mapping[str, Any] = {
@@ -28,10 +29,13 @@ def upgrade_record(stored: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _estimate_setup(stored: Mapping[str, Any], label: Mapping[str, Any]) -> list[Any]:
-    """Return a contender's setup as far as the workload tells it; up to 0.11 only the runs have the rest."""
+    """Return a contender's setup as far as workload and label tell it; up to 0.11 only the runs have the rest."""
     workload = stored["workload"]
     own = dict(stored.get("request", {}))  # of 0.11: the groups `evaluate` and `stop`, which no workload has
-    own |= {f"{group}.name": workload[group] for group in GROUPS if group in workload}
+    choices = {group: workload[group] for group in GROUPS if group in workload}
+    fixed = Overrides.parse(stored["study"]["fixed"].get(label["text"], "") if "study" in stored else "")
+    for key, value in {**choices, **label["settings"], **fixed}.items():
+        own[f"{key}.name" if key in GROUPS else key] = value
     if workload.get("dataset.partition") == "key":  # the data gave their number
         own["workers"] = "null"
     request = [key for key in estimate_request({**workload, **own}) if key not in GROUPS]

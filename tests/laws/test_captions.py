@@ -13,10 +13,12 @@ from distopt.analysis.comparison.experiment import describe_group, describe_runs
 from distopt.analysis.comparison.grouping import PARSING
 from distopt.analysis.comparison.sources import gather
 from distopt.analysis.labels import Label
+from distopt.analysis.setups import Setup
 from distopt.analysis.tuning import record
 from distopt.analysis.tuning.result import TuningResult
 from distopt.analysis.tuning.tuned import Trial
 from distopt.config import compose
+from distopt.migrations.tunings import upgrade_record
 from distopt.report.answer.caption import write_caption
 from distopt.report.answer.screen import render_screen
 from distopt.report.comparison.compare import compare_runs
@@ -155,6 +157,19 @@ def test_a_tuning_of_an_earlier_release_names_what_its_workload_tells(tmp_path):
     ]
 
 
+def test_a_study_of_an_earlier_release_gives_no_shared_value_to_a_method_that_has_its_own(tmp_path):
+    workload = {"workers": "4", "launcher.name": "sim", "local": "sgd", "compression": "int8"}
+    searches = [search("agn", 0.9), search(Label("adag", {"compression": "topk"}), 0.9)]
+    stored = json.loads(json.dumps(record.to_json(record.Record(tmp_path, workload, FINAL, searches)), default=list))
+    del stored["setups"]
+    stored["study"] = {"fixed": {"agn": "local=adam"}}
+    setups = [Setup.from_json(setup) for setup in upgrade_record(stored)["setups"].values()]
+    assert [(setup.settings["local.name"], setup.settings["compression.name"]) for setup in setups] == [
+        ("adam", "int8"),
+        ("sgd", "topk"),
+    ]
+
+
 @pytest.mark.slow
 def test_a_real_tuning_keeps_its_caption_without_runs_and_its_secret(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -183,6 +198,8 @@ def test_weights_are_called_loaded_only_where_nothing_else_tells_models_apart(tm
     write_model(tmp_path, "batch", "1")
     write_model(tmp_path, "group", "2")
     assert [group.name for group in compare_runs(gather([tmp_path])).groups] == ["norm=batch", "norm=group"]
+    places = compare_runs(gather([tmp_path])).rank().places
+    assert sorted(place.name for place in places) == ["agn norm=batch", "agn norm=group"]
     write_model(tmp_path, "group", "3")
     assert [len(group.setting) for group in compare_runs(gather([tmp_path])).groups] == [1, 2, 2]
 

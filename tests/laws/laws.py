@@ -46,6 +46,8 @@ IDLE = {
 #: by reason, the starts of warnings whose remedy only the user can decide on
 OPEN_CHOICES = {
     "going on without a worker changes the method": "updates waited for failed workers",
+    "another period is another method, and the user chose a budget below one": "regions make about",
+    "a higher limit trades bias for stability": "optimizer.limit=",
 }
 #: settings with which a feature is at work and changes no equation
 NEUTRAL = (

@@ -22,6 +22,7 @@ def make_logarithmic(marks=()):
     return axes
 
 
+@pytest.mark.slow
 def test_every_range_has_three_to_six_labels():
     axes = make_logarithmic()
     for low in np.geomspace(1e-3, 1e-2, 19):

@@ -1,5 +1,7 @@
 """What the progress line of a tuning counts."""
 
+import pytest
+
 from distopt.runner.progress import ProgressLine
 from distopt.search.tune import tune
 from distopt.search.tuning import final_stage
@@ -7,6 +9,7 @@ from distopt.search.tuning import final_stage
 RIVALS = "launcher=sim model=booth dataset=none optimizer=agn,downpour optimizer.window=1 local=sgd workers=2 steps=8"
 
 
+@pytest.mark.slow
 def test_final_runs_and_further_seeds_are_counted_and_announced(tmp_path, monkeypatch):
     shown, advance = [], ProgressLine.advance
 

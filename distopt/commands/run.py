@@ -278,13 +278,20 @@ def _conclude_sweep(folders: Sequence[Path], statuses: Sequence[str], config: An
 
 
 def _suggest_tuning(arguments: Sequence[str], comparison: "Comparison") -> list[str]:
-    """Return the command that tunes what a sweep has compared; none for a primary file, which `tune` cannot read."""
+    """Return the command that tunes what a sweep has compared; none if `tune` takes no such request."""
+    from distopt.config.request import parse_request, select_sweeps
     from distopt.report.answer.commands import spell_tuning
+    from distopt.search.points import list_points
 
     parser = argparse.ArgumentParser()
     add_arguments(parser)
     given = parser.parse_intermixed_args(arguments)
-    if given.config_name != parser.get_default("config_name"):
+    try:
+        request = parse_request(given.overrides)
+        list_points([], request, given.config_dir)
+    except ConfigError:
+        return []
+    if given.config_name != parser.get_default("config_name") or "launcher" in select_sweeps(request):
         return []
     options = ["--config-dir", given.config_dir] if given.config_dir else []
     return spell_tuning(options, given.overrides, comparison.choose_goals())

@@ -18,6 +18,7 @@ from distopt.analysis.tuning import record as records
 from distopt.analysis.tuning.contest import rank_searches
 from distopt.analysis.tuning.record import Record
 from distopt.analysis.tuning.result import TuningResult
+from distopt.commands.run import _suggest_tuning
 from distopt.migrations.tunings import upgrade_finished_workload
 from distopt.records import ACCURACY
 from distopt.report.answer.commands import spell_tuning
@@ -25,7 +26,7 @@ from distopt.report.answer.screen import render_screen
 from distopt.runs.results import load
 from scripts.tools import folders
 from tests.launchers.ray.replays import run_here
-from tests.report.comparison.curves import TIMES
+from tests.report.comparison.curves import TIMES, read_caveats, write_run
 from tests.search.tuning.made_up import FINAL, TIME, score, search
 
 GOAL = Goal(ACCURACY, "validation", 0.8)
@@ -244,6 +245,33 @@ def test_a_finding_that_is_stored_is_not_said_again(tmp_path):
 def test_the_offered_tuning_has_the_settings_and_the_goal_of_the_sweep(overrides, targets, expected):
     goals = [GOAL._replace(target=target) for target in targets]
     assert spell_tuning([], overrides.split(), goals) == ["distopt", "tune", *expected.split()]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("more", "is_offered"),
+    [
+        ("workers=2,4 cluster=wan,stragglers seed=range(3) output=out", True),
+        ("workers=2,4 cluster=wan,stragglers epochs=1,2", False),
+        ("launcher=sim,ray", False),
+        ("--config-name mine", False),
+    ],
+)
+def test_no_tuning_is_offered_that_would_be_refused(tmp_path, more, is_offered):
+    write_run(tmp_path, "agn")
+    arguments = ["-m", "optimizer=agn,adag", *more.split()]
+    assert bool(_suggest_tuning(arguments, compare_runs(gather([tmp_path])))) == is_offered
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("last_s", "is_said"), [(6, True), (13, False)])
+def test_another_order_is_not_said_if_the_seeds_leave_it_open(tmp_path, last_s, is_said):
+    steep_then_slow = np.interp(TIMES, [0, 1, 12], [0.1, 0.8, 0.9])
+    for seed, rival_s in enumerate([6] * 5 + [last_s]):
+        for name, accuracy in (("agn", steep_then_slow), ("adag", rise(rival_s, 0.9))):
+            rows = folders.evals(points=len(TIMES)).assign(accuracy=np.repeat(accuracy, 2))
+            folders.write(tmp_path / f"{name}{seed}", settings=folders.config(name, seed), eval_rows=rows)
+    assert ("order" in read_caveats(tmp_path, target=0.8)) == is_said
 
 
 @pytest.mark.slow

@@ -112,7 +112,8 @@ def test_a_command_that_trains_keeps_methods_and_problems_apart(command):
             rankings.insert(0, ["averaging"])
             alone = ["one worker"] if command == "advise" else []
             expected = [sorted(labels + alone) for labels in rankings]
-            assert list_rankings(distopt.compare(["out"])) == expected, ended.stderr
+            folder = "out/rows" if command == "study" else "out"  # the study's own has only its latest result
+            assert list_rankings(distopt.compare([folder])) == expected, ended.stderr
         write(0)
 
 

@@ -2,6 +2,7 @@
 
 import json
 import shutil
+from dataclasses import replace
 from pathlib import Path
 
 import pandas as pd
@@ -137,6 +138,23 @@ def test_a_newer_format_is_refused_by_name_and_left_as_it_is(stored, capsys, kin
     assert main(command.split()) == 1
     assert "format=99 is a" in capsys.readouterr().err
     assert read_files(stored) == before
+
+
+@pytest.mark.parametrize("stored", ["0.11"], indirect=True)
+@pytest.mark.parametrize("metric", ["validation loss", "test loss"])
+def test_a_study_keeps_the_samples_that_report_it_and_its_transfer(stored, metric):
+    pd.read_csv("study/workloads.csv").assign(metric=metric).to_csv("study/workloads.csv", index=False)
+    shutil.copy("study/searches/bytes.json", "study/searches/transfer")
+    records = read_study(stored / "study")
+    assert {record.goal.measure for record in records} == {metric}
+    assert [record.study.sources for record in records] == [("bytes",), ("booth_wan",), ()]
+
+
+@pytest.mark.parametrize("stored", ["0.11"], indirect=True)
+def test_the_record_beside_the_runs_of_a_study_takes_precedence_over_its_tables(stored):
+    rebuilt, *_ = read_study(stored / "study")
+    first, *_ = read_study(stored / "study", [replace(rebuilt, notes=("beside the runs",), study=None)])
+    assert (first.title, first.notes) == ("booth_wan", ("beside the runs",))
 
 
 @pytest.mark.parametrize("stored", ["0.11"], indirect=True)

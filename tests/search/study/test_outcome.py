@@ -107,6 +107,23 @@ def test_the_ranking_has_the_profile_of_compare_and_the_speed_over_the_reference
     assert ranking["speed_ratio"].tolist() == pytest.approx([9.8, 4.9, math.nan], abs=0.05, nan_ok=True)
 
 
+def test_final_values_are_those_of_a_contender_less_those_of_the_reference(tmp_path):
+    record = result("a", WAN, {"agn": (0.9, 0.8), "adag": (0.7, 0.5)}, goal=FINAL)
+    record.searches[:] = [
+        search._replace(final=tuple(score._replace(last=score.value) for score in search.final))
+        for search in record.searches
+    ]
+    rows = read_table(tmp_path, [record], "workloads", reference="adag").set_index("optimizer")
+    assert rows.loc["agn", ["final", "difference"]].tolist() == pytest.approx([0.85, 0.25])
+    assert math.isnan(rows.loc["adag", "difference"])
+
+
+def test_the_map_gives_no_ratio_that_is_only_a_bound(tmp_path):
+    study = name_study(tmp_path, [result("a", WAN, {"agn": (10, 10, 10), "adag": (1, 1, INF), "easgd": (20,) * 3})])
+    figure = views.plan_figures(study, compare_runs(gather([study])))["map"]()
+    assert [text.get_text() for text in figure.axes[0].texts] == ["1", "2", "–"]
+
+
 def test_a_pair_on_one_workload_gets_one_answer(tmp_path):
     text = read_page(tmp_path, [result("a", WAN, {"agn": (10,) * 3, "adag": (2,) * 3})])
     assert re.findall(r"^- (.*)", text, re.MULTILINE) == ["ADAG wins. Behind: AGN takes 5.0 times as long."]

@@ -61,13 +61,10 @@ class Measured(NamedTuple):
         return self.by_seed({i: self._read_final(i) for i in self.concluded})
 
     def _read_final(self, position: int) -> float:
-        """Return a run's last value, or that at the end of a tuning's time. An untrained model's does not count."""
+        """Return a run's last value; NaN if it ended early, and only its untrained model has one."""
         updates, values = self.updates[position]
-        if updates[-1] == 0 and not self.configuration.runs[position].finished:
-            return float("nan")
-        if (record := self.configuration.record) and record.goal.within:
-            return float(np.interp(record.goal.within, *self.curves[position]))
-        return float(values[-1])
+        is_untrained = updates[-1] == 0 and not self.configuration.runs[position].finished
+        return float("nan") if is_untrained else float(values[-1])
 
     @property
     def bests(self) -> dict[int, float]:

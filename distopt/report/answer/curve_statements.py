@@ -68,7 +68,7 @@ def rank_points(curve: Sequence[Standings]) -> Standings:
 
 def _describe_lead(curve: Sequence[Standings], names: Names) -> str:
     parties = _collect_parties([list_distinct_leaders(standings) for standings in curve])
-    clauses = []
+    clauses: list[str] = []
     for party in parties:
         subject = _name_contenders(party, names, is_first=not clauses)
         verb = "wins" if all(curve[i].winner for i in party.positions) else "leads"

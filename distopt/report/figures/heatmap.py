@@ -131,8 +131,8 @@ def difference_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
 
 
 def _tabulate_workers(group: Group, rows: pd.DataFrame) -> Tables:
-    axes = {"index": "workers", "columns": "window (local steps)"}
-    return {name: table.rename_axis(**axes) for name, table in over_grid(group, rows).items()}
+    tables = over_grid(group, rows)
+    return {name: table.rename_axis(index="workers", columns="window (local steps)") for name, table in tables.items()}
 
 
 def _scale_finals(tables: Tables, group: Group, rows: pd.DataFrame) -> tuple[Tables, Tables, bool]:

@@ -9,7 +9,7 @@ from distopt.analysis.comparison.grid import Grid, grids, sort_best_first
 from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.comparison.rows import FINAL_ORDER
 from distopt.analysis.labels import Label
-from distopt.report.figures.heatmap import draw_finals
+from distopt.report.figures.heatmap import Tables, draw_finals
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.options import knowing
 from distopt.report.figures.over_setting import Panel, draw_over_setting, read_result, select_best
@@ -37,7 +37,7 @@ def sensitivity_figure(group: Group, rows: pd.DataFrame) -> Figure | None:
             return _draw_lines(by_label, group, notes)
         if any(len(grid.values.columns) > 2 for grid in shown):
             notes.append("each cell is the best over the other settings")
-        tables = {label: _tabulate_grid(grid, shared[keys]) for label, grid in by_label.items()}
+        tables: Tables = {label: _tabulate_grid(grid, shared[keys]) for label, grid in by_label.items()}
         return draw_finals(tables, group, rows, " · ".join(notes))
 
 

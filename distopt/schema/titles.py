@@ -53,6 +53,13 @@ def title_setting(key: str, value: str) -> str:
     return form.replace("(s)", "" if value == "1" else "s").replace("{}", value)
 
 
+def title_axis(key: str) -> str:
+    """Return what stands beside the bare values of a setting, such as `workers` or `uplink latency (s)`."""
+    before, _, after = title_setting(key, "{}").partition("{}")
+    noun, unit = before.rstrip(" =").removeprefix("a ").removesuffix(" of"), after.strip()
+    return f"{noun} ({unit})" if noun and unit else noun or unit
+
+
 def title_key(key: str) -> str:
     """Return a key in words, such as `inner learning rate`."""
     group, *names = key.replace(".arguments.", ".").removesuffix(".name").split(".")

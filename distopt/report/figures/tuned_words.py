@@ -8,12 +8,12 @@ from distopt.analysis.comparison.grouping import Configuration, Group
 from distopt.analysis.goal import Goal
 from distopt.analysis.labels import Label
 from distopt.analysis.tuning.result import TuningResult
-from distopt.report.answer.table import title_axis
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.options import current
 from distopt.report.figures.style import add_caption, name_axis
 from distopt.schema import GROUPS
 from distopt.schema.costs import TIME
+from distopt.schema.titles import title_axis
 
 
 def name_goal(goal: Goal) -> str:

@@ -12,7 +12,7 @@ from distopt.cli import main
 from distopt.config.request import parse_request
 from distopt.errors import ConfigError
 from distopt.runs.results import load_all
-from distopt.search.tune import build_workloads
+from distopt.search.tune import build_workloads, tune
 
 SMALL = "launcher=sim model=quadratic model.noise=0.3 dataset=none workers=2 local=sgd steps=200 metric=loss"
 SMALL += " optimizer=agn model.start=[1,2,3,4,5,6,7,8,9,10] model.curvatures=[1,1,1,1,1,2,2,2,2,2]"
@@ -59,10 +59,9 @@ def test_bad_keys_are_refused_with_a_remedy(words, told):
 @pytest.mark.slow
 def test_values_with_different_metrics_are_refused():
     x = np.random.default_rng(0).normal(size=200)
-    pd.DataFrame({"x": x, "label": np.tile(["a", "b"], 100)}).to_csv("classes.csv", index=False)
-    pd.DataFrame({"x": x, "label": x[::-1]}).to_csv("numbers.csv", index=False)
-    with pytest.raises(ConfigError, match=r"numbers.csv: is judged by .* by the test accuracy; give a metric"):
-        build_workloads(parse_request("launcher=sim workers=2 dataset.file=classes.csv,numbers.csv"))
+    pd.DataFrame({"x": x, "label": np.tile([0, 1], 100)}).to_csv("rows.csv", index=False)
+    with pytest.raises(ConfigError, match=r"kind=numbers: is judged by .* by the test accuracy; give a metric"):
+        build_workloads(parse_request("launcher=sim workers=2 dataset.file=rows.csv dataset.kind=classes,numbers"))
 
 
 @pytest.mark.slow
@@ -93,10 +92,10 @@ def test_a_setting_goes_to_the_values_that_have_it_and_a_problem_needs_no_by():
 
 @pytest.mark.slow
 @pytest.mark.figures
-def test_a_curve_has_one_reference_is_extended_and_opens_from_its_folder(capsys):
-    distopt.tune(SMALL, SEARCH, TOP_K + "0.5,1", "output=all/curve", progress=False)
+def test_a_curve_has_one_reference_is_extended_and_opens_from_its_folder():
+    tune(f"{SMALL} {SEARCH} {TOP_K}0.5,1 output=all/curve".split())
     before = set(Path("all/curve").glob("*/*/run.json"))
-    result = distopt.tune(SMALL, SEARCH, TOP_K + "0.5,1,0.1", "output=all/curve", progress=False)
+    result = tune(f"{SMALL} {SEARCH} {TOP_K}0.5,1,0.1 output=all/curve".split())
     assert {path for path in Path("all/curve").glob("*/*/run.json") if "share-0.1" not in str(path)} == before
     runs, _ = load_all(["all/curve"])
     plain = [run for run in runs if run.config["compression"]["name"] == "none"]
@@ -111,9 +110,9 @@ def test_a_curve_has_one_reference_is_extended_and_opens_from_its_folder(capsys)
     pd.testing.assert_frame_equal(rows[["compression.share", "final"]], result.table[["compression.share", "final"]])
     assert main(["report", "moved"]) == 0
 
-    name, figure = next(iter(distopt.plot("moved", x="bytes_up").items()))
+    figure = distopt.plot("moved", x="bytes_up", names="tradeoff_bytes_up")["tradeoff_bytes_up"]
     drawn = {each.get_label(): each.lines[0].get_xydata() for each in figure.axes[0].containers}
-    assert (name, len(drawn["agn compression=none"])) == ("tradeoff_bytes_up", 1)
+    assert len(drawn["agn compression=none"]) == 1
     for (sent, final), record in zip(drawn["agn compression=topk"], result.records, strict=True):
         own, _ = load_all(record.finals("agn compression=topk"))
         assert sent == np.mean([run.commits["bytes_up"].sum() for run in own])
@@ -123,6 +122,6 @@ def test_a_curve_has_one_reference_is_extended_and_opens_from_its_folder(capsys)
 @pytest.mark.slow
 def test_all_values_of_a_method_get_the_time_of_its_defaults():
     words = "cluster=wan target=0.5 optimizer.window=1,20 by=optimizer.window"
-    result = distopt.tune(SMALL, SEARCH, words, progress=False)
+    result = tune(f"{SMALL} {SEARCH} {words}".split())
     default = distopt.run(SMALL, "cluster=wan output=default")
     assert [record.goal.within for record in result.records] == [pytest.approx(default.summary["time_s"], rel=1e-3)] * 2

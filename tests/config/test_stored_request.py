@@ -4,7 +4,7 @@ import pytest
 from omegaconf import OmegaConf
 
 import distopt
-from distopt.config import combine, compose, fingerprint, programs, validate
+from distopt.config import combine, compose, fingerprint, programs, recorded, validate
 from distopt.migrations.settings import completed
 
 
@@ -45,6 +45,11 @@ def test_a_whole_configuration_counts_by_what_a_program_has_made_of_it(tmp_path)
     config.label_smoothing = 0.1
     assert "label_smoothing" in distopt.run(config).config["request"]
     assert "label_smoothing" not in config.request
+
+
+def test_a_larger_budget_joins_the_request_of_the_run_that_it_continues(tmp_path):
+    OmegaConf.save(compose("batch_size=8"), tmp_path / "config.yaml", resolve=True)
+    assert recorded([f"resume={tmp_path}", "epochs=900"]).request == ["batch_size", "epochs"]
 
 
 def store_without_request(overrides):

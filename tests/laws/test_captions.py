@@ -15,7 +15,7 @@ from distopt.analysis.comparison.sources import gather
 from distopt.analysis.labels import Label
 from distopt.analysis.setups import Setup
 from distopt.analysis.tuning import record
-from distopt.analysis.tuning.result import TuningResult
+from distopt.analysis.tuning.result import TuningResult, assembled
 from distopt.analysis.tuning.tuned import Trial
 from distopt.config import compose
 from distopt.migrations.tunings import upgrade_record
@@ -141,6 +141,16 @@ def test_a_tuning_has_the_budget_of_its_goal_and_nothing_that_it_has_searched(tm
         assert "a budget of 100 s" in caption
         assert "momentum 0" in caption
         assert not re.search("epoch|window|Adam", caption)
+
+
+def test_tunings_of_one_folder_keep_their_own_setups(tmp_path):
+    workload = {"workers": "4", "launcher.name": "sim"}
+    for name, momentum in (("diloco", "0.5"), ("slowmo", "0.7")):
+        setup = Setup({"workers": "3", "optimizer.momentum": momentum}, ["optimizer.momentum"])
+        record.write(record.Record(tmp_path, workload, FINAL, [search(name, 0.9)], setups={name: setup}))
+    (tuning,) = assembled(record.read(tmp_path))
+    phrases = describe_group(compare_runs(gather([tuning])).groups[0]).split(" · ")
+    assert phrases[:2] == ["3 workers", "momentum 0.5 (diloco) or 0.7 (slowmo)"]
 
 
 def test_a_tuning_of_an_earlier_release_names_what_its_workload_tells(tmp_path):

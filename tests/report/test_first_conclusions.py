@@ -78,7 +78,7 @@ def test_the_table_explains_what_it_shows_and_nothing_else(raced, capsys):
     printed = " ".join(capsys.readouterr().out.split())
     assert re.findall(r"(\w+) \* 1", printed) == ["downpour"]
     assert "window 5 (Downpour SGD) or 6 (AGN) or 7 (ADAG)" in printed
-    assert "Downpour SGD: the only run became unstable." in printed
+    assert "Downpour SGD: the only run became unstable and missed the target." in printed
     assert "Evaluations are too far apart" in printed
     assert not re.search(r"±|\[|SE|still improving| p ", printed)
 

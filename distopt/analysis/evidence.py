@@ -24,7 +24,7 @@ from distopt.metrics.statistics import (
     paired_difference,
 )
 
-LUCK = math.log(1.2)  # by which the search alone may lengthen a method's time, as a logarithm
+LUCK = math.log(1.24)  # by which the search alone may lengthen a method's time, as a logarithm
 MARGIN = 1.25  # ratio within which two times are level
 TIER = 1.1  # ratio of the times in one tier; evaluations are 7 % apart
 INSTANT_S = float(np.finfo(np.float32).eps)  # stands for 0, which has no logarithm

@@ -6,8 +6,7 @@ from enum import Enum, auto
 import numpy as np
 
 from distopt.analysis.goal import Cost, Goal, Score
-
-UNSCORED = 1.5  # times the highest cost of both settings, with which a run counts that has none
+from distopt.analysis.verdicts import MISS
 
 
 class Outcome(Enum):
@@ -57,4 +56,4 @@ def _is_ahead(goal: Goal, runs: Sequence[Score], others: Sequence[Score]) -> boo
 
 def _fill_costs(runs: Sequence[Score], known: Sequence[Score]) -> list[Score]:
     highest = max((run.value for run in known if run.ending == "scored"), default=0.0)
-    return [run if run.ending == "scored" else run._replace(value=UNSCORED * highest, ending="scored") for run in runs]
+    return [run if run.ending == "scored" else run._replace(value=MISS * highest, ending="scored") for run in runs]

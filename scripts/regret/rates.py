@@ -41,7 +41,7 @@ OWN = "scripts.regret.own_methods"
 METHODS = {"synchronous": "synchronous", "diloco": "diloco", "adag": "adag", "outer_adam": f"{OWN}:outer_adam"}
 COPIES = {"outer_adam_low": "outer_adam", "diloco_high": "diloco"}  # of `OWN`, each with its original
 GAP = 1.5
-FIRST_SEED, SEEDS = 1000, 24  # that measure the chosen settings
+FIRST_SEED, SEEDS = 1000, LOOKS[-1]  # that measure the chosen settings; the final stage needs none of them twice
 
 Searches = Mapping[str, Sequence[Tuned]]  # by method; their final runs are those on the `SEEDS`
 
@@ -82,7 +82,7 @@ def list_behind(searches: Searches, goal: Goal, pair: tuple[str, str], gap: floa
     least = min(best[method] for method in pair)
     factors = least / best[pair[0]], gap * least / best[pair[1]]
     for first, second, _ in product(searches[pair[0]], searches[pair[1]], range(draws)):
-        seeds, entrants = random.choice(SEEDS, LOOKS[-1]), {}
+        seeds, entrants = random.permutation(SEEDS), {}
         for method, tuned, factor in zip(pair, (first, second), factors, strict=True):
             runs = [tuned.final[seed] for seed in seeds]
             entrants[method] = tuned._replace(final=tuple(run._replace(value=factor * run.value) for run in runs))

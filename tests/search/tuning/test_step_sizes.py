@@ -8,7 +8,7 @@ from distopt.config.spaces import Range
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.proposals import Proposer
 from distopt.search.tuning.refine import RATE
-from distopt.search.tuning.starts import Domain
+from distopt.search.tuning.starts import WINDOW, Domain
 from tests.search.tuning.formulas import is_valid, open_search, run_search
 from tests.search.tuning.made_up import FINAL, TIME, score
 
@@ -88,3 +88,20 @@ def test_a_target_that_only_holds_between_two_strides_is_found_before_other_numb
 
     search, _ = run_search(build_domain("optimizer.gain", 1), score_setting, trials=11)
     assert search.choice[RATE] == "0.0005"
+
+
+@pytest.mark.parametrize("power", [0.5, -0.5])
+def test_a_shorter_window_is_found_whether_the_outer_step_must_fall_or_rise_with_it(power):
+    """Shorter windows are faster, but only in a narrow valley of the step size."""
+
+    def score_setting(setting, _):
+        window = float(setting[WINDOW]) / 16
+        distance = abs(log(float(setting["optimizer.gain"]) / window**power))
+        return score(10 * window**0.2 * exp(3 * distance), 0.9 - 0.01 * distance)
+
+    space = {RATE: Range(1e-4, 1e-2, log=True), "optimizer.gain": Range(0.1, 10, log=True)}
+    space[WINDOW] = Range(1, 64, log=True, whole=True)
+    defaults = [Overrides({RATE: 0.001, "optimizer.gain": 1, WINDOW: 16}).sort()]
+    search, _ = run_search(Domain(defaults, defaults, {None: space}, is_valid), score_setting)
+    assert search.choice[WINDOW] == "1"
+    assert float(search.choice["optimizer.gain"]) == pytest.approx(16**-power, rel=0.1)

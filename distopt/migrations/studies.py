@@ -5,7 +5,6 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from distopt.migrations.tunings import upgrade_record
 from distopt.schema.costs import COSTS, TIME, Axis
 from distopt.schema.overrides import Overrides
 from distopt.system.files.spreadsheet import read_csv
@@ -18,7 +17,7 @@ Row = Mapping[Any, Any]
 
 
 def upgrade_study(searches: Path, workloads_table: Path, findings_table: Path) -> list[dict[str, Any]]:
-    """Return the reported workloads in the format of today's result; raises `BROKEN`."""
+    """Return the reported workloads as a result has them, for `upgrade_record`; raises `BROKEN`."""
     rows = _read_rows(workloads_table)
     findings = _read_rows(findings_table) if findings_table.exists() else None
     transferred = [name for name in rows if _read_stage(searches, "transfer", name)]
@@ -40,7 +39,7 @@ def upgrade_study(searches: Path, workloads_table: Path, findings_table: Path) -
             "asked": "",
             "notes": [],
         }
-        workloads.append(upgrade_record(record))
+        workloads.append(record)
     return workloads
 
 

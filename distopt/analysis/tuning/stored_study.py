@@ -14,6 +14,7 @@ from distopt.analysis.tuning.result import TuningResult
 from distopt.analysis.tuning.study_files import TABLES
 from distopt.errors import ConfigError, ResultsError
 from distopt.migrations.studies import upgrade_study
+from distopt.migrations.tunings import upgrade_record
 from distopt.schema.overrides import Overrides
 from distopt.schema.run import NAME
 from distopt.system.files import formats
@@ -84,7 +85,8 @@ def _parse_workloads(folder: Path, stored: Sequence[Mapping[str, Any]]) -> list[
         study = Membership.from_json(workload["study"])
         if not NAME.accepts(study.name):
             raise ValueError(f"the name {study.name} must be {NAME.words}")
-        records.append(replace(record.from_json(folder / study.name, workload), study=study))
+        tuned = record.from_json(folder / study.name, upgrade_record(workload))
+        records.append(replace(tuned, study=study))
     if not records:
         raise ValueError("it has no workloads")
     return records

@@ -120,8 +120,7 @@ def test_a_rival_that_holds_the_target_and_ends_short_of_it_is_told(tmp_path, ca
         folders.write(tmp_path / name, settings=folders.config(name), eval_rows=rows)
     (statement,) = read_statements(tmp_path, target=0.8)
     assert statement.startswith("ADAG leads.")
-    assert statement.endswith("ADAG falls back, ending at 0.78.") == is_told
-    assert "AGN falls" not in statement
+    assert re.findall(r"\w+ falls back.*", statement) == ["ADAG falls back, ending at 0.78."] * is_told
     assert main(["compare", str(tmp_path), "--target", "0.8"]) == 0
     assert ("adag *" in capsys.readouterr().out) == is_told
 

@@ -4,7 +4,6 @@ import json
 from pathlib import Path
 from typing import Any
 
-import numpy as np
 import pytest
 
 from distopt.cli import main
@@ -117,8 +116,9 @@ def test_the_nearest_miss_gets_final_runs_and_a_value(capsys, tmp_path):
     assert main(["tune", *TIMED, f"output={tmp_path}", *words, "final_seeds=1", "processes=1"]) == 0
     (final,) = [run for run in results.load_all([tmp_path])[0] if run.seed == 1]
     assert final.config["local"]["learning_rate"] == 0.01
-    at_budget = np.interp(0.05, final.evals["time_s"], final.evals["loss"])
-    assert f" misses the target, ending at {at_budget:.3g}." in capsys.readouterr().out
+    last = final.summary["train_loss_final"]
+    assert f" misses the target, ending at {last:.3g}." in capsys.readouterr().out
+    assert f"| {last:.4g} |" in (tmp_path / "answer.md").read_text(encoding="utf-8")
 
 
 def test_a_best_value_at_the_end_of_a_list_is_on_an_edge(capsys, tmp_path):

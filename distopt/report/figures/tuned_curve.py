@@ -145,19 +145,20 @@ def draw_tradeoff(group: Group, rows: pd.DataFrame, axis: Axis) -> Figure | None
     assert group.tuning
     tuning, goal = group.tuning, group.tuning.goal
     *other_keys, key = tuning.keys
-    references = _find_references(tuning)
     panels: dict[Label, list[tuple[object, ...]]] = {}
     for configuration, row in zip(group.configurations, rows.to_dict("records"), strict=True):
         assert configuration.record
         point = configuration.record.point
         cost = _measure_cost(configuration, goal, axis)
-        mark = "" if configuration.name in references else name_value(key, point[key])
+        mark = name_value(key, point[key])
         title = Label("", {other: point[other] for other in other_keys})
         final = row["final"], row["final_low"], row["final_high"]
         panels.setdefault(title, []).append((configuration.name, cost or np.nan, *final, configuration.name, mark))
     drawn = []
     for title, own in panels.items():
-        points = pd.DataFrame(own, columns=[*COLUMNS, "rival", "mark"]).drop_duplicates()
+        points = pd.DataFrame(own, columns=[*COLUMNS, "rival", "mark"])
+        is_reference = points.duplicated(COLUMNS, keep=False)
+        points = points.assign(mark=points["mark"].mask(is_reference, "")).drop_duplicates()
         drawn.append(Panel(points, name_axis(x_label(axis, group.runs), axis), current().names.name_heading(title)))
     result = Result(name_axis(f"final {goal.measure.replace('_', ' ')}", goal.metric.name), goal.metric.better)
     figure = draw_panels(drawn, result) if drawn else None

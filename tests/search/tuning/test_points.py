@@ -113,6 +113,7 @@ def test_a_curve_has_one_reference_is_extended_and_opens_from_its_folder():
     figure = distopt.plot("moved", x="bytes_up", names="tradeoff_bytes_up")["tradeoff_bytes_up"]
     drawn = {each.get_label(): each.lines[0].get_xydata() for each in figure.axes[0].containers}
     assert len(drawn["agn compression=none"]) == 1
+    assert sorted(text.get_text() for text in figure.axes[0].texts) == ["", "0.1", "0.5", "1"]
     for (sent, final), record in zip(drawn["agn compression=topk"], result.records, strict=True):
         own, _ = load_all(record.finals("agn compression=topk"))
         assert sent == np.mean([run.commits["bytes_up"].sum() for run in own])

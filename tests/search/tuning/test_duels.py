@@ -133,8 +133,9 @@ def test_the_check_of_the_defaults_has_seeds_that_no_close_choice_had():
     assert searched.isdisjoint(seed for _, seed in scorer.runs)
 
 
-def test_two_lucky_runs_of_the_defaults_do_not_undo_a_change():
-    of_defaults = iter([9, 9] + [14] * 6)
+@pytest.mark.parametrize("lucky", [9, 10], ids=["faster", "tied"])
+def test_two_lucky_runs_of_the_defaults_do_not_undo_a_change(lucky):
+    of_defaults = iter([lucky, lucky] + [14] * 6)
     tuned = TUNED.without("local.b2", "local.clip_norm")
     search, _ = open_search(lambda setting, _: score(10 if setting == tuned else next(of_defaults)))
     search.attempt([tuned], "tuned")

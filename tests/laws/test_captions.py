@@ -197,6 +197,7 @@ def test_a_real_tuning_keeps_its_caption_without_runs_and_its_secret(tmp_path, m
     assert list_captions(open_tuning(tuning.folder))[1] == with_runs
     assert {"3 workers", "file rows.csv", "token ${oc.env:TOKEN} (mine)"} <= set(with_runs.split(" · "))
     assert "hunter2" not in (tuning.folder / record.NAME).read_text()
+    assert set(tuning.table["workers"]) == {3}
 
 
 def write_model(folder, norm, weights):

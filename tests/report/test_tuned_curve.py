@@ -77,6 +77,24 @@ def test_a_change_of_the_lead_is_open_unless_each_beats_the_other_somewhere():
     assert lead == "ADAG wins throughout."
 
 
+def test_a_tie_is_no_lead():
+    lead, *_ = state(curve("optimizer.window", [1, 5, 20], adag=[1, 2, 4], diloco=[4, 2, 1]))
+    assert lead.startswith("ADAG wins at window 1, ADAG and DiLoCo are tied at window 5, and DiLoCo wins at window 20.")
+
+
+@pytest.mark.parametrize(
+    ("special", "where"),
+    [([0, 3], "4 workers"), ([0, 1, 2], "norm batch"), ([0, 1, 5], "3 of 6 workloads"), ([1], "norm batch, 8 workers")],
+)
+def test_a_special_case_is_located_in_few_words(special, where):
+    tuning = grid(adag=[1] * 6)
+    records = [
+        replace(each, special={"adag": {"agn": 1}} if i in special else {}) for i, each in enumerate(tuning.records)
+    ]
+    names = choose_names(compare_runs(gather([replace(tuning, records=records)])).groups)
+    assert names.name_line("adag") == f"ADAG (as AGN on {where})"
+
+
 def test_of_three_leaders_only_the_nearest_changes_are_named():
     lead, *_ = state(curve("optimizer.window", [1, 5, 20], adag=[1, 3, 9], agn=[3, 1, 3], diloco=[9, 3, 1]))
     assert lead.endswith(

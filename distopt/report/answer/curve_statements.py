@@ -67,15 +67,16 @@ def rank_points(curve: Sequence[Standings]) -> Standings:
 
 
 def _describe_lead(curve: Sequence[Standings], names: Names) -> str:
-    parties = _collect_parties([list_distinct_leaders(standings) for standings in curve])
+    positions: dict[tuple[str, ...], list[int]] = {}  # by the leaders, who may be tied
+    for i, standings in enumerate(curve):
+        if leaders := list_distinct_leaders(standings):
+            positions.setdefault(tuple(sorted(place.name for place in leaders)), []).append(i)
     clauses: list[str] = []
-    for party in parties:
-        subject = _name_contenders(party, names, is_first=not clauses)
-        verb = "wins" if all(curve[i].winner for i in party.positions) else "leads"
-        if len(party.contenders) > 1:
-            verb = "are tied"
-        clauses.append(f"{subject} {verb} {_name_points(party.positions, curve, names)}")
-    if len(parties) < 2:
+    for contenders, own in positions.items():
+        subject = _name_contenders(contenders, names, is_first=not clauses)
+        verb = "wins" if all(curve[i].winner for i in own) else "leads"
+        clauses.append(f"{subject} {'are tied' if len(contenders) > 1 else verb} {_name_points(own, curve, names)}")
+    if len(clauses) < 2:
         return "".join(clauses)
     return ". ".join([join_clauses(clauses), *_describe_changes(curve, names)])
 
@@ -135,7 +136,7 @@ def _describe_verdicts(curve: Sequence[Standings], names: Names) -> Iterator[str
         places = [place for party in parties for place in party.places]
         clauses = []
         for party in parties:
-            clause = f"{_name_contenders(party, names)} {_name_points(party.positions, curve, names)}"
+            clause = f"{_name_contenders(party.contenders, names)} {_name_points(party.positions, curve, names)}"
             if verdict is not Verdict.LEVEL:
                 clause += f" ({format_range(party.places, measure, names)})"
             clauses.append(clause)
@@ -153,7 +154,7 @@ def _describe_setbacks(curve: Sequence[Standings], names: Names) -> Iterator[str
     target = curve[0].measure.target
     for setback, (singular, plural) in SETBACKS.items():
         for party in _collect_parties([_list_set_back(standings, setback) for standings in curve]):
-            subject = _name_contenders(party, names, is_first=True)
+            subject = _name_contenders(party.contenders, names, is_first=True)
             predicate = singular if len(party.contenders) == 1 else plural
             sentence = f"{subject} {predicate} {_name_points(party.positions, curve, names)}"
             has_values = all(place.is_ranked and math.isfinite(place.entry.final) for place in party.places)
@@ -180,8 +181,8 @@ def _collect_parties(selected: Sequence[Sequence[Place]]) -> list[Party]:
     return list(parties.values())
 
 
-def _name_contenders(party: Party, names: Names, *, is_first: bool = False) -> str:
-    titles = [names.name_in_sentence(name, is_first=is_first and i == 0) for i, name in enumerate(party.contenders)]
+def _name_contenders(contenders: Sequence[str], names: Names, *, is_first: bool = False) -> str:
+    titles = [names.name_in_sentence(name, is_first=is_first and i == 0) for i, name in enumerate(contenders)]
     return join_names(titles)
 
 

@@ -14,12 +14,13 @@ from distopt.schema.overrides import Overrides
 from distopt.search.tuning.refine import FIRST, RATE, find_span
 from distopt.search.tuning.starts import STRIDE, WINDOW
 from distopt.search.tuning.walk import Proposal, Stage, Walk
+from distopt.tasks.metric_names import is_score
 
 BRACKET, SCAN, PROBE = "bracket", "scan", "probe"  # origins
 SCANNED = 4  # strides to each side of a bracket in which no trial succeeds
 FALL = STRIDE**3  # factor by which a number is lowered, to see whether it is the step size
 PREFERENCE = 2.0  # factor by which a number must matter more than those of the group before it, to be the step size
-PROGRESS = 0.5  # share by which a run must improve on an untrained model, for its last value to be more than noise
+PROGRESS = 0.1  # share of an untrained model's error that a run must remove, for its last value to be more than noise
 
 
 class Grade(IntEnum):
@@ -119,7 +120,8 @@ def _grade(walk: Walk, setting: Overrides) -> Grade:
     if goal.trivial:
         untrained = min(untrained, goal.sign * goal.trivial[0])
     last = goal.sign * float(np.mean([score.last for score in scores]))
-    if not untrained - last > PROGRESS * abs(untrained):
+    error = 1 + untrained if is_score(goal.metric.name) else abs(untrained)
+    if not untrained - last > PROGRESS * error:
         return Grade.UNTRAINED
     return Grade.SUCCEEDED if goal.target is None else Grade.MISSED
 

@@ -5,6 +5,7 @@ from math import exp, inf, log, nan
 import pytest
 
 from distopt.config.spaces import Range
+from distopt.records import ACCURACY, LOSS
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.proposals import Proposer
 from distopt.search.tuning.refine import RATE
@@ -105,3 +106,17 @@ def test_a_shorter_window_is_found_whether_the_outer_step_must_fall_or_rise_with
     search, _ = run_search(Domain(defaults, defaults, {None: space}, is_valid), score_setting)
     assert search.choice[WINDOW] == "1"
     assert float(search.choice["optimizer.gain"]) == pytest.approx(16**-power, rel=0.1)
+
+
+@pytest.mark.parametrize(
+    ("metric", "first", "best", "is_scanned"),
+    [(LOSS, 3.1, 2.4, False), (LOSS, 3.1, 3.0, True), (ACCURACY, 0.8, 0.9, False), (ACCURACY, 0.1, 0.15, True)],
+    ids=["language model", "untrained loss", "imbalanced classes", "chance"],
+)
+def test_final_values_are_scanned_only_while_nothing_learns(metric, first, best, is_scanned):
+    def score_setting(setting, _):
+        last = first + (best - first) * exp(-abs(log(float(setting["optimizer.gain"]))))
+        return score(last, last, first=first)
+
+    _, scorer = run_search(build_domain("optimizer.gain", 1), score_setting, FINAL._replace(metric=metric))
+    assert ("scan" in scorer.origins.values()) == is_scanned

@@ -46,7 +46,7 @@ def test_a_search_is_behind_exactly_if_a_sweep_would_be_with_the_allowance(seed)
     random = np.random.default_rng(seed)
     leader, rival = np.exp(random.normal([[2], [2.3]], 0.1, (2, 12)))
     (verdict,) = judge_searches(leader, rival)
-    assert (verdict == "behind") == (judge_sweep(1.2 * leader, rival) == "behind")
+    assert (verdict == "behind") == (judge_sweep(1.24 * leader, rival) == "behind")
 
 
 @pytest.mark.parametrize("seed", range(10))

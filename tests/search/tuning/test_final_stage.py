@@ -57,13 +57,13 @@ def test_only_open_rivals_and_the_leader_get_seeds():
     (searches,) = decide(times | {"never": [math.inf] * 48})
     assert count_seeds(searches) == {"a": 48, "far": 6, "near": 6, "noisy": 12, "edge": 48, "never": 0}
     assert describe_standings(rank_searches(searches, TIME), Names()).startswith(
-        "a leads. Level, within 25 %: near. Open: edge may be as fast; final_seeds=192 may decide. "
+        "a leads. Level, within 25 %: near. Open: edge may be as fast; final_seeds=768 may decide. "
         "Behind: noisy takes 1.6 times as long, and far 3.0 times. never misses"
     )
 
 
 def test_a_certain_gap_that_the_luck_of_a_search_explains_is_not_behind():
-    for time_s, verdict in ((11.9, "level"), (12.1, "behind")):
+    for time_s, verdict in ((12.3, "level"), (12.5, "behind")):
         standings = rank_searches([search("a", *[10] * 6), search("b", *[time_s] * 6)], TIME)
         assert (standings.places[1].gap.verdict, bool(standings.winner)) == (verdict, verdict == "behind")
 

@@ -53,6 +53,16 @@ def test_a_sweep_of_five_methods_on_two_workloads_fits_one_screen(tmp_path):
     assert "window 1 (synchronous SGD) or 2 (local SGD)" in " ".join(screen.split())
 
 
+def test_a_caveat_keeps_workloads_with_two_settings_apart(tmp_path):
+    records = []
+    for cluster, workers in product(("lan", "wan"), ("4", "8")):
+        findings = [] if (cluster, workers) == ("lan", "4") else [Finding("unstable", "agn", "it diverged")]
+        record = make_record(tmp_path, cluster, {"adag": 10, "agn": 20}, findings=findings)
+        records.append(replace(record, workload={**record.workload, "workers": workers}))
+    screen = " ".join(show(TuningResult(tmp_path, records)).split())
+    assert "AGN on (lan, 8 workers), (WAN, 4 workers) and (WAN, 8 workers): it diverged." in screen
+
+
 def test_caveats_are_merged_ordered_and_counted(tmp_path):
     times = {"adag": 10, "agn": 20, "diloco": 30}
     of_both = [Finding("past_best", "agn", "it rose"), Finding("failed", "agn", "9 of 10 trials failed")]

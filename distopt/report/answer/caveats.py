@@ -78,8 +78,15 @@ def _compose(words: str, sightings: Sequence[Sighting], workloads: int, names: N
         by_contender.setdefault(contender, {})[workload] = None
     by_place: dict[str, list[str]] = {}
     for i, (contender, seen_on) in enumerate(by_contender.items()):
-        where = "" if len(seen_on) == workloads else f"{'on' if contender else 'On'} {join_names(list(seen_on), 3)}"
+        where = "" if len(seen_on) == workloads else f"{'on' if contender else 'On'} {_join_workloads(list(seen_on))}"
         by_place.setdefault(where, []).append(names.name_in_sentence(contender or "", is_first=i == 0))
     subject = join_clauses([f"{join_names(titles)} {where}".strip() for where, titles in by_place.items()])
     sentence = f"{subject}: {words}" if subject else words[:1].upper() + words[1:]
     return sentence if _FINAL_OVERRIDE.search(words) else f"{sentence}."
+
+
+def _join_workloads(titles: Sequence[str]) -> str:
+    """Return the titles of workloads as a list, in parentheses where their own commas would blur it."""
+    if len(titles) > 1:
+        titles = [f"({title})" if "," in title else title for title in titles]
+    return join_names(titles, 3)

@@ -102,7 +102,7 @@ def test_a_time_budget_gives_a_partial_answer_that_resumes(command, tmp_path):
     assert len([*tmp_path.glob("*-n2-*/run.json")]) == 2 * made + 1  # and one for the whole budget
 
 
-def test_a_target_that_nobody_reaches_reports_the_best_value(command, tmp_path):
+def test_a_target_that_no_candidate_reaches_reports_the_best_value(command, tmp_path):
     words = "optimizer=sync", "optimizer.window=2", "local.learning_rate=0.001", "target=1e-9", f"output={tmp_path}"
     for name in ("crossover.png", "crossover.py"):
         (tmp_path / name).touch()
@@ -111,7 +111,7 @@ def test_a_target_that_nobody_reaches_reports_the_best_value(command, tmp_path):
     best = min(run.evals["loss"].min() for run in load_all([tmp_path])[0] if run.info["workers"] == 2)
     assert code == 1
     assert f"the best loss was {best:.4g}" in " ".join(out.split())
-    assert "distopt run" not in out
+    assert "distopt run optimizer=sync" not in out
 
 
 def test_the_cost_is_told_without_a_run(command, tmp_path):

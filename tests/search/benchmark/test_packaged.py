@@ -79,6 +79,14 @@ def test_they_are_printed_without_data(command, tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+def test_an_easier_target_has_the_speedup_that_its_row_announces(command, tmp_path):
+    arguments = "benchmark", "workload=text", "cluster=homogeneous", f"output={tmp_path}", "--format", "json"
+    easier = json.loads(command(*arguments)[1])[-1]["targets"][0]
+    again = json.loads(command(*arguments[:2], f"target={easier['target']}", *arguments[2:])[1])[-1]
+    assert (again["target"], again["speedup"]) == (easier["target"], easier["speedup"])
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(("searches", "is_shaded"), [(1, False), (2, True)])
 def test_the_caption_explains_only_intervals_that_are_drawn(searches, is_shaded):
     rows = page.tabulate_baselines(read_request(["workload=text", "cluster=homogeneous", f"searches={searches}"]))

@@ -68,7 +68,7 @@ def account(
             faults[f"call: {kind}"] = faults.get(f"call: {kind}", 0) + number
     keys = run.commits[["worker", "sequence"]]
     missing = int(keys.groupby("worker")["sequence"].max().sum()) - len(keys.drop_duplicates())
-    untaken = run.info["local_steps"] - int(run.commits["steps"].sum()) if run.status == "done" and complete else 0
+    untaken = _count_untaken_steps(run) if run.status == "done" and complete else 0
     return Account(
         run.optimizer,
         run.config["launcher"]["on_worker_loss"],
@@ -76,7 +76,7 @@ def account(
         int(run.info["exchanges"]),
         len(keys),
         int(keys.duplicated().sum()),
-        missing + abs(untaken),
+        missing + untaken,
         command("replay", str(folder), cwd=folder).returncode == 0,  # a process with as many threads as a worker
         float(run.summary["validation_accuracy_final"]),
         expected,
@@ -85,6 +85,14 @@ def account(
         run.config["release"],
         sum(entry["lost_commits"] for entry in run.info.get("resumed", ()) if entry["reason"].startswith(ORDERLY)),
     )
+
+
+def _count_untaken_steps(run: Run) -> int:
+    """Return by how many steps a run has missed its budget. The last update may exceed a shared one."""
+    untaken = int(run.info["local_steps"] - run.commits["steps"].sum())
+    if run.config["budget"] == "per_worker":
+        return abs(untaken)
+    return max(untaken, 0)
 
 
 def _recoveries(run: Run) -> int:

@@ -15,7 +15,7 @@ from scripts.tools.processes import Launched, distopt
 pytestmark = pytest.mark.slow
 
 SMALL = ("launcher=sim", "model=booth", "dataset=none", "local=sgd", "local.learning_rate=0.001", "evaluate.points=2")
-SWEEP = ("run", *SMALL, "optimizer=agn,adag", "-m", "workers=4", "stop.updates=20000")
+SWEEP = ("run", *SMALL, "optimizer=agn,adag", "-m", "processes=1", "workers=4", "stop.updates=20000")
 
 
 def results(output: str) -> list[str]:

@@ -3,6 +3,7 @@
 import re
 import shutil
 import subprocess
+from functools import partial
 from itertools import product
 
 import pytest
@@ -33,11 +34,11 @@ def compare_sweep(folder, workers=(8,), methods=METHODS[:3], seeds=6):
     return compare_runs(gather([folder]))
 
 
-def compare_tuning(folder, workloads):
+def compare_tuning(folder, workloads, methods=METHODS):
     records = []
     for workers in range(2, 2 + workloads):
-        times = {name: [10 * 2**i + seed / 7 for seed in range(6)] for i, name in enumerate(METHODS)}
-        searches = [search(name, *times[name], chosen=SETTING) for name in METHODS]
+        times = {name: [10 * 2**i + seed / 7 for seed in range(6)] for i, name in enumerate(methods)}
+        searches = [search(name, *times[name], chosen=SETTING) for name in methods]
         records.append(Record(folder, {"workers": str(workers), "launcher.name": "sim"}, TIME, searches))
     return compare_runs(gather([TuningResult(folder, records)]))
 
@@ -60,7 +61,8 @@ def compile_body(folder, body, columns="twocolumn"):
         (compare_tuning, 1, "table", 1),
         (compare_tuning, 2, "table", 1),
         (compare_tuning, 3, "table*", 1),
-        (compare_tuning, 6, "table*", 2),
+        (compare_tuning, 6, "table*", 1),
+        (partial(compare_tuning, methods=(*METHODS, "agn", "dynsgd", "downpour")), 6, "table*", 2),
     ],
 )
 def test_tables_fit_their_column_or_page_at_eight_points(tmp_path, compare, size, environment, parts):

@@ -310,4 +310,4 @@ def test_make_run_calls_the_first_command_of_the_readme():
         ["make", "--dry-run", "--no-print-directory", "run"], cwd=ROOT, capture_output=True, text=True, check=True
     ).stdout
     assert planned.splitlines()[-1].split()[1:] == commands(README)[0]
-    assert blocks(README)[0].split("\n")[:2] == ["make run", "make test"]
+    assert blocks(README)[1].split("\n")[:2] == ["make run", "make test"]

@@ -34,7 +34,8 @@ UNSUITED_VALUE = r"must (be|divide)|a window has|selects none|there (are only|is
 UNSUITED_VALUE += r"|a batch of one|needs (a random|cluster\.)"
 #: by reason, the starts of features that rightly change nothing in some runs
 IDLE = {
-    "they concern an event that need not occur": "on_bad_commit cluster.failures.mean_time_s cluster.stragglers.chance",
+    "they concern an event that need not occur": "on_bad_commit cluster.failures.mean_time_s cluster.stragglers.chance"
+    " launcher.on_worker_loss",
     "they are bounds that need not be reached": "epochs steps budget stop. evaluate.min_points evaluate.share"
     " local.clip_norm local.max_norm optimizer.bound optimizer.forget_after optimizer.limit optimizer.most"
     " optimizer.threshold optimizer.trials",

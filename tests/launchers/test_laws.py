@@ -11,6 +11,7 @@ pytestmark = pytest.mark.slow
 EXACT, TIMED = "engines resume replay prediction", "resume replay prediction"
 FAILING = "cluster=heterogeneous cluster.failures.mean_time_s=0.1 cluster.failures.downtime_s=0.03"
 LAST_FAILURE = "cluster.failures.mean_time_s=0.15 cluster.failures.downtime_s=0.05 launcher.on_worker_loss=continue"
+REFUSING = f"workers=3 schedule=cosine schedule.clock=updates {OVERFLOW} on_bad_commit=drop"
 CONTINUING = f"{FAILING} launcher.on_worker_loss=continue"
 
 
@@ -51,6 +52,8 @@ def inputs(tmp_path, monkeypatch):
         (EXACT, "scaffold clients.share=0.5 schedule=cosine schedule.clock=samples"),
         (EXACT, f"diloco {CONTINUING}"),
         ("engines resume", f"diloco schedule=cosine {OVERFLOW} on_bad_commit=restart"),
+        ("engines resume replay", f"synchronous {REFUSING}"),
+        ("engines resume replay", f"synchronous {REFUSING} launcher.exchange=allreduce"),
         ("engines resume", f"adag {OVERFLOW} on_bad_commit=drop launcher.width=4"),
         (TIMED, f"diloco fragments.count=2 fragments.overlap=1 quorum.size=2 quorum.grace=0.002 {CONTINUING}"),
         (TIMED, f"fedbuff local=sgd workers=8 clients.share=0.5 clients.epochs=1 {CONTINUING}"),

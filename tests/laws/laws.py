@@ -234,7 +234,7 @@ def check_signal(drawn, run):
     """After a stop signal, the same command repeats no commit, and ends with the bits of an undisturbed run."""
     if not run.finished or run.summary["updates"] < 3:
         return False
-    moment = run.summary["updates"] // choose(drawn, [2, 3, 5])
+    moment = max(1, run.summary["updates"] // choose(drawn, [2, 3, 5]))  # before that there is nothing to resume
     take_update = TrainingLoop._take_update
 
     def signal_and_take_update(loop, *given):

@@ -203,9 +203,13 @@ class Regions:
         self._servers[0].warm_up(message)  # for regions of all sizes
         self._above.warm_up(self._regions[0].sent)
 
+    def find_server(self, worker: int) -> Server:
+        """Return the server of a worker's region."""
+        return self._of[worker].server
+
     def pull(self, worker: int) -> Params:
         """Note that a worker pulls the center of its region, and return it."""
-        return self._of[worker].server.pull(worker)
+        return self.find_server(worker).pull(worker)
 
     def deliver(self, delivery: Delivery) -> Applied | None:
         """Take a worker's commit; see `Server.deliver`. Workers of a region that now waits are answered later.

@@ -61,7 +61,7 @@ def test_a_pipeline_adds_its_bubble(predicted):
     [
         ("optimizer=averaging", 2 * (4 + 0.5)),
         ("optimizer=averaging cluster.network.collective=ring", 6 * 0.5 + 1.5 * 4),
-        ("optimizer=agn", (2 * (4 + 0.5) + 2 * 1) / 2),
+        ("optimizer=agn", 2 / (1 / (2 * (4 + 0.5)) + 1 / (2 * 1))),  # those with the fast link commit more often
         ("optimizer=dpsgd topology=ring", 2 * 4 + 0.5),  # one message after the other
     ],
 )

@@ -49,6 +49,7 @@ OPEN_CHOICES = {
     "going on without a worker changes the method": "updates waited for failed workers",
     "another period is another method, and the user chose a budget below one": "regions make about",
     "a higher limit trades bias for stability": "optimizer.limit=",
+    "without error feedback, a biased compressor loses a part of every commit": "compression.error_feedback=true with",
 }
 #: settings with which a feature is at work and changes no equation
 NEUTRAL = (

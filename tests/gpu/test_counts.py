@@ -59,8 +59,8 @@ def count_gradients(overrides, folder):
         ("optimizer=diloco workers=2", 1),
         ("optimizer=synchronous workers=2", 1),
         ("optimizer=diloco workers=9", 0),
-        ("optimizer=adag workers=5 cluster=stragglers", 0),
-        ("optimizer=zealous workers=5 cluster=heterogeneous", 0),
+        ("optimizer=adag workers=5 cluster=stragglers budget=per_worker", 0),  # a shared one ends amid windows
+        ("optimizer=zealous workers=5 cluster=heterogeneous budget=per_worker", 0),
     ],
 )
 def test_a_simulation_computes_each_step_once(overrides, warm_up, tmp_path):

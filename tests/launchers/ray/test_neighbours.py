@@ -157,15 +157,16 @@ def test_the_others_go_on_without_a_lost_worker(tmp_path: Path, settings: Sequen
 
 
 @pytest.mark.parametrize("optimizer", [ROUNDS, MEETINGS])
-def test_a_lost_worker_fails_the_run_and_all_others_end_in_one_round(tmp_path: Path, optimizer: str) -> None:
+def test_a_lost_worker_fails_the_run_and_all_end_in_one_round(tmp_path: Path, optimizer: str) -> None:
     run = killed(tmp_path, optimizer, "launcher.on_worker_loss=fail", code=1)
     [lost] = run.events.loc[run.events["kind"] == "lost", "worker"].tolist()
     assert run.status == "failed"
     assert f"workers {lost} failed" in run.info["reason"]
     assert_complete(run.commits, 4)
     evaluated(run)
+    assert list(run.folder.glob("checkpoints/*.json"))
     if optimizer == ROUNDS:
-        whole(run, [k for k in range(4) if k != lost])
+        whole(run)  # the lost worker was replaced for that checkpoint
     replayed(run, tmp_path)
 
 

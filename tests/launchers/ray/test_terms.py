@@ -59,7 +59,7 @@ def test_virtual_time_is_predicted_and_repeated(tmp_path: Path, name: str) -> No
 
 
 ENDS = {
-    "budget": ["epochs=2.5"],
+    "budget": ["epochs=2.5", "budget=per_worker"],
     "updates": ["stop.updates=9"],
     "seconds": ["stop.seconds=0.06"],
     "loss": ["stop.loss=2.28"],

@@ -31,10 +31,10 @@ CHAOS = "launcher.chaos={seed:1,request:0.03,reply:0.03,late:0.03,twice:0.03}"
 ROUNDS, MEETINGS = "optimizer=dpsgd", "optimizer=adpsgd"
 
 
-def whole(run: Run, workers: Sequence[int] = (0, 1, 2, 3)) -> None:
+def whole(run: Run) -> None:
     """Check that all workers took part in the last round."""
     last = run.commits[run.commits["update"] == run.commits["update"].max()]
-    assert last["worker"].tolist() == list(workers)
+    assert last["worker"].tolist() == [0, 1, 2, 3]
 
 
 @pytest.mark.parametrize(

@@ -12,6 +12,8 @@ def pack(numbers: jax.Array, bits: int) -> jax.Array:
     The bytes are those of `packbits` of each number's bits, the lowest first. With that function XLA would compute a
     number again for each of its bits.
     """
+    if bits == 0:
+        return jnp.zeros(0, jnp.uint8)
     group = 8 // math.gcd(bits, 8)  # the fewest numbers that fill whole bytes
     groups = jnp.pad(numbers.astype(jnp.uint32), (0, -numbers.size % group)).reshape(-1, group)
     columns = [jnp.zeros(len(groups), jnp.uint32)] * (group * bits // 8)  # one for each byte of a group

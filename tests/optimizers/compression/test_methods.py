@@ -230,7 +230,7 @@ def test_powersgd_nears_the_best_approximation_from_commit_to_commit() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("width", [1, 3, 8, 16])
+@pytest.mark.parametrize("width", [0, 1, 3, 8, 16])
 def test_packed_numbers_are_unpacked(width: int) -> None:
     numbers = np.random.default_rng(0).integers(2**width, size=37)
     packed = bits.pack(jnp.asarray(numbers), width)

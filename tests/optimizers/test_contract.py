@@ -103,6 +103,8 @@ def runs(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
     name, output = request.param, tmp_path_factory.mktemp(request.param)
     overrides = ["launcher=sim", "model=logistic", "local=sgd", "local.learning_rate=0.3", f"output={output}"]
     overrides += [f"optimizer={name}", "workers=3", "epochs=1", "evaluate.points=1"]
+    if name == "fednova":  # whose momentum is that of the inner optimizer
+        overrides += [f"local.momentum={TABLE[name]['momentum']}", "local.on_pull=reset"]
     settings = config.validate(config.compose(overrides))
     settings["optimizer"] = from_yaml(name) | TABLE[name] | {"window": 3}
     return [distopt.run(settings | {"seed": seed}) for seed in (0, 0, 1)]

@@ -40,6 +40,9 @@ from tests.stand_in_gpus import StandIns
 DEVICE = "cpu"  # what a script's `"cuda" if torch.cuda.is_available() else "cpu"` gives while it is imported
 TEMPERATURES = torch.tensor([1.0, 2.0, 0.5])
 SEEN = set()  # the devices of the batches in training steps, and whether TF32 was allowed
+#: what PyTorch and distopt say on a machine without a GPU, which depends on the build of PyTorch
+NO_CUDA = "Found no NVIDIA driver" if torch.version.cuda else "not compiled with CUDA"
+NO_GPU = "this PyTorch finds no GPU that works" if torch.version.cuda else "this PyTorch has no CUDA support"
 RUN = "optimizer=diloco optimizer.window=2 local=momentum workers=2 steps=8 batch_size=8 evaluate.points=2"
 
 
@@ -294,17 +297,17 @@ def test_auto_warns_and_takes_the_cpu_if_cuda_fails(tmp_path, monkeypatch, on_cp
     monkeypatch.setattr(module_device, "_has_cuda", lambda: True)
     run = distopt.run(list_overrides("auto"), output=tmp_path)
     (warning,) = [each for each in run.info["warnings"] if each.startswith("adapter.device=auto")]
-    assert "not compiled with CUDA" in warning
+    assert NO_CUDA in warning
     np.testing.assert_equal(run.params, on_cpu.params)
 
 
 @pytest.mark.parametrize(
     ("device", "launcher", "cause"),
     [
-        ("cuda", "sim", "not compiled with CUDA"),
+        ("cuda", "sim", NO_CUDA),
         ("cdua", "sim", "Expected one of cpu, cuda"),
         ("cdua", "ray", "Expected one of cpu, cuda"),
-        ("cuda", "ray", "this PyTorch has no CUDA support"),
+        ("cuda", "ray", NO_GPU),
         ("cuda:1", "ray", "CUDA_VISIBLE_DEVICES"),
         ("0", "sim", "the name of a device in PyTorch"),
     ],

@@ -80,7 +80,8 @@ def test_a_classifier_learns_a_table_of_texts_and_is_exported_with_its_labels(fo
     assert run.predict(["the class", "the the loop"]).tolist() == ["noun", "verb"]
     classify = transformers.pipeline("text-classification", str(run.export()))
     longer = "the " * 12 + "loop"  # than any text of the run
-    assert classify(longer)[0]["score"] == pytest.approx(run.predict_proba(["the class", longer])[1].max(), abs=1e-4)
+    (found,) = classify(longer, truncation=True, max_length=16)
+    assert found["score"] == pytest.approx(run.predict_proba(["the class", longer])[1].max(), abs=1e-4)
     for found, chances in zip(classify(texts[:4]), run.predict_proba(pd.read_csv("mine.csv")[:4]), strict=True):
         assert found == {"label": run.classes[chances.argmax()], "score": pytest.approx(chances.max(), abs=1e-4)}
 

@@ -3,6 +3,7 @@
 import json
 import operator
 import os
+import platform
 import shutil
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
@@ -54,9 +55,13 @@ def copies(folder: Path, config: Mapping[str, Any]) -> dict[str, Bundle]:
     """Return a run's copies of the code that some of its settings name, for `plugins.frozen`; check its trust first.
 
     Raises:
-        ResultsError: they are damaged.
+        ResultsError: they are damaged, or another version of Python has pickled them.
     """
-    return {name: _relocate(sources, folder) for name, sources in read_copies(folder, config).items()}
+    stored = read_copies(folder, config)
+    for name, sources in stored.items():
+        if sources.checksum:
+            _require_same_python(folder, name)
+    return {name: _relocate(sources, folder) for name, sources in stored.items()}
 
 
 def read_copies(folder: Path, config: Mapping[str, Any]) -> dict[str, Bundle]:
@@ -79,11 +84,25 @@ def remove_folder(name: str) -> str:
     return f"{os.path.basename(path)}:{attribute}" if path.endswith(".py") else name
 
 
+def _require_same_python(folder: Path, name: str) -> None:
+    """Refuse a pickled function of another version of Python, whose bytecode would crash this process."""
+    try:
+        then = str(read_mapping(folder / "run.json")["versions"]["python"])
+    except BROKEN as error:
+        raise ResultsError(f"{folder}: run.json lacks its Python's version ({reason(error)}); restore it") from None
+    now = platform.python_version()
+    if then.split(".")[:2] != now.split(".")[:2]:
+        raise ResultsError(
+            f"{folder}: {plugins.short(name)} is stored as bytecode of Python {then}, which Python {now} cannot run; "
+            "use the environment that made the run, or start a new run with the function"
+        )
+
+
 def _find_moved_entry(name: str, entries: Mapping[str, Any]) -> Any:
     """Return the entry of a file that a resumed run has recorded in another folder; None if there is none."""
 
     def count_equal_folders(other: str) -> int:
-        return sum(map(operator.eq, reversed(other.split("/")), reversed(name.split("/"))))
+        return sum(map(operator.eq, reversed(other.split("/")), reversed(name.split("/")), strict=False))
 
     alike = [other for other in entries if remove_folder(other) == remove_folder(name)]
     return entries[max(alike, key=count_equal_folders)] if alike else None

@@ -1,5 +1,6 @@
-# Everything sets itself up in .venv; plain Python (3.11 to 3.14) with venv and pip is enough.
-PYTHON ?= python3
+# Everything sets itself up in .venv; the Python of .python-version, with venv and pip, is enough.
+PYTHON_VERSION := $(shell cat .python-version)
+PYTHON ?= python$(PYTHON_VERSION)
 VENV := .venv
 BIN := $(VENV)/bin
 INTERPRETER := $(VENV)/pyvenv.cfg
@@ -14,23 +15,25 @@ PIP_INSTALL = $(shell if $(BIN)/python -c 'import pip' 2> /dev/null; then echo $
   elif command -v uv > /dev/null; then echo uv pip install --python $(BIN)/python; \
   else echo $(PYTHON) -m pip --python $(BIN)/python install; fi)
 INSTALL = $(PIP_INSTALL) --quiet $(if $(IS_USERS),,--constraint constraints.txt) --editable
-LOWEST := build/lowest
 NEWEST := build/newest
 PEERS := build/peers
 CUDA := build/cuda
 NVCC := nvidia-cuda-nvcc-cu12==12.9.86
+IS_SUPPORTED = $(1) -V 2> /dev/null | grep -qF 'Python $(PYTHON_VERSION).'
+REQUIRE_PYTHON = { $(call IS_SUPPORTED,$(PYTHON)) || { echo "PYTHON=$(PYTHON) is missing, or is not Python $(PYTHON_VERSION)," \
+  "the newest for which Ray has a build. Install that, as with 'uv python install $(PYTHON_VERSION)', or name it with PYTHON=" >&2; false; }; }
 SAME_PYTHON = $(if $(filter file,$(origin PYTHON)),true,test "$$($(PYTHON) -V)" = "$$($(BIN)/python -V)")
 QUICK := -m "not slow" --ignore=tests/pytorch
 SHARD = $(shell .ci/choose-shard)
 BATCHES = $(addprefix $(shell date +%Y%m%d),0 1 2 3)
 MAIN_JOB := optimizer=adag workers=16
 
-.PHONY: help run test test-ci test-all test-gpu-compile check-lowest run-newest pins check-pins fuzz chaos plots lint docs images speed thesis reproduce benchmark clean FORCE
+.PHONY: help run test test-ci test-all test-gpu-compile run-newest pins check-pins fuzz chaos plots lint docs images speed thesis reproduce benchmark clean FORCE
 .DEFAULT_GOAL := $(READY)
 
 ifneq ($(IS_USERS),)
 $(INTERPRETER): FORCE
-	@{ $(BIN)/python scripts/check_python.py && $(SAME_PYTHON); } > /dev/null 2>&1 || { \
+	@{ $(call IS_SUPPORTED,$(BIN)/python) && $(SAME_PYTHON); } > /dev/null 2>&1 || { \
 	  echo "VENV=$(VENV): its Python is missing, unsupported, or not the one that PYTHON= names. make did not create it," \
 	    "and leaves it alone; remove it, or name another folder, as in VENV=build/venv" >&2; exit 1; }
 
@@ -41,8 +44,8 @@ $(RUNTIME): $(INTERPRETER) pyproject.toml
 else
 # An existing environment stays, unless it is broken, its Python does not suit, or PYTHON= names another one.
 $(INTERPRETER): FORCE
-	@{ $(BIN)/python scripts/check_python.py && $(BIN)/python -c 'import pip' && $(SAME_PYTHON); } > /dev/null 2>&1 \
-	  || { $(PYTHON) scripts/check_python.py && echo "Creating $(VENV) with $$($(PYTHON) -V)" \
+	@{ $(call IS_SUPPORTED,$(BIN)/python) && $(BIN)/python -c 'import pip' && $(SAME_PYTHON); } > /dev/null 2>&1 \
+	  || { $(REQUIRE_PYTHON) && echo "Creating $(VENV) with $$($(PYTHON) -V)" \
 	    && $(PYTHON) -m venv --clear --without-pip $(VENV) && touch $(CREATED) && $(PYTHON) -m venv $(VENV); }
 
 $(RUNTIME): $(INTERPRETER) pyproject.toml constraints.txt
@@ -94,15 +97,8 @@ test-gpu-compile: $(READY) $(CUDA)/.ready  ## compile programs for an A100, whic
 	PYTHONPATH="$(abspath $(CUDA))" XLA_FLAGS="--xla_gpu_cuda_data_dir='$(abspath $(CUDA))/nvidia/cuda_nvcc'" JAX_PLATFORMS=cpu \
 	  JAX_ENABLE_COMPILATION_CACHE=false $(BIN)/python -m pytest -n 2 -rP tests/gpu/compile_*.py
 
-check-lowest: $(READY)  ## `make test` and the trackers' tests with every dependency at its lower bound
-	$(PYTHON) -m venv --clear $(LOWEST)
-	$(BIN)/python -m scripts.lowest > $(LOWEST)/bounds.txt
-	$(LOWEST)/bin/python -m pip install --quiet --constraint $(LOWEST)/bounds.txt --editable '.[dev]'
-	$(LOWEST)/bin/python -m pytest -n 2 $(QUICK)
-	$(LOWEST)/bin/python -m pytest tests/runner/trackers
-
-run-newest:  ## the main job with the newest release of every dependency; name the newest Python, as in PYTHON=python3.14
-	@$(PYTHON) scripts/check_python.py
+run-newest:  ## the main job with the newest release of every dependency
+	@$(REQUIRE_PYTHON)
 	$(PYTHON) -m venv --clear $(NEWEST)
 	$(NEWEST)/bin/python -m pip install --quiet .
 	$(NEWEST)/bin/distopt doctor
@@ -114,11 +110,10 @@ pins:  ## update constraints.txt after a change of pyproject.toml; UPGRADE=--upg
 	@test -x $(BIN)/uv || $(MAKE) $(READY)
 	mkdir -p build && cp constraints.txt build/constraints.txt
 	$(BIN)/uv pip compile --quiet pyproject.toml --extra dev --extra hf --universal $(UPGRADE) \
-	  --python-version $$($(BIN)/python scripts/check_python.py --list | head -1) \
-	  --no-annotate --custom-compile-command 'make pins' --output-file build/constraints.txt
+	  --python-version $(PYTHON_VERSION) --no-annotate --custom-compile-command 'make pins' --output-file build/constraints.txt
 	grep -vE '^(nvidia-|cuda-)' build/constraints.txt > constraints.txt
 
-check-pins: $(READY)  ## whether constraints.txt resolves for every supported Python and platform
+check-pins: $(READY)  ## whether constraints.txt resolves for every supported platform
 	$(BIN)/python -m scripts.check_pins
 
 fuzz: $(READY)  ## damaged files and strange settings for half an hour, and as long the laws on 1,000 drawn configurations

@@ -228,7 +228,7 @@ class News(NamedTuple):
 
 
 Training = Generator[News, None, Outcome]
-Launch = Generator[News, None, None]
+Launch = Generator[News]
 Interrupted = Callable[[], bool]
 
 

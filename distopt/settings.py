@@ -3,9 +3,8 @@
 import json
 import math
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
-T = TypeVar("T")
 MOST = 2**31 - 1  # whole numbers have to fit into an int32
 
 
@@ -122,7 +121,7 @@ def require_flag(name: str, value: Any) -> None:
     require(name, value, FLAG)
 
 
-def require_choice(name: str, value: Any, choices: Mapping[str, T]) -> T:
+def require_choice[T](name: str, value: Any, choices: Mapping[str, T]) -> T:
     """Return the choice that a setting names; raise ValueError if there is none."""
     require(name, value, Check(one_of(*choices).words, lambda v: isinstance(v, str) and v in choices))
     return choices[value]

@@ -1,14 +1,12 @@
-"""`make check-pins`: resolve the project under `constraints.txt` for every supported Python and platform."""
+"""`make check-pins`: resolve the project under `constraints.txt` for every supported platform."""
 
 import os
 import subprocess
 import sys
 from pathlib import Path
 
-from scripts.check_python import list_minor_versions
-
 ROOT = Path(__file__).parents[1]
-PATCHES = (2, 99)  # some releases need a recent patch of Python, and Debian 12 has 3.11.2
+PATCHES = (0, 99)  # some releases need a recent patch of Python
 PINNED = ("dev", "hf")  # the extras that `make pins` resolves
 #: by platform, the sets of extras that must install
 PLATFORMS = {
@@ -35,8 +33,8 @@ def find_conflict(python: str, platform: str, extras: tuple[str, ...]) -> str:
 
 def main() -> int:
     """Print every conflict; return 1 if there is one."""
-    minors = list_minor_versions((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
-    pythons = [f"3.{minor}.{patch}" for minor in minors for patch in PATCHES]
+    version = (ROOT / ".python-version").read_text(encoding="utf-8").strip()
+    pythons = [f"{version}.{patch}" for patch in PATCHES]
     targets = [
         (python, platform, extras) for python in pythons for platform in PLATFORMS for extras in PLATFORMS[platform]
     ]

@@ -5,7 +5,6 @@ import os
 import shutil
 import tempfile
 from collections.abc import Iterator
-from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
@@ -35,8 +34,6 @@ programs.keep()
 # Level 0 compiles fastest, but trains three times as slowly as level 1, so only `make test` asks for it.
 LEVEL = os.environ.get("DISTOPT_TESTS_XLA_LEVEL", "1")
 XLA_FLAGS = ["--xla_cpu_parallel_codegen_split_count=1", f"--xla_backend_optimization_level={LEVEL}"]
-if version("jaxlib").startswith("0.10."):  # XLA aborts at a flag that it does not know
-    XLA_FLAGS.append("--xla_cpu_use_fusion_emitters=false")
 os.environ.setdefault("XLA_FLAGS", " ".join(XLA_FLAGS))
 os.environ.update(WANDB_ERROR_REPORTING="false", WANDB_MODE="offline", MLFLOW_DISABLE_TELEMETRY="true")
 # Idle threads of OpenMP and OpenBLAS would spin on the core that another test needs.

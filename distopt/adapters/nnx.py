@@ -1,14 +1,12 @@
 """Make a task from a Flax nnx module."""
 
 import inspect
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import jax
 import jax.numpy as jnp
 from flax import nnx
-from flax.nnx.pytreelib import DATA_REGISTRY
 
 from distopt.adapters import Each, averages, flags, keys, make_task
 from distopt.adapters.frameworks import BuildModule
@@ -16,7 +14,6 @@ from distopt.adapters.jax_modules import JaxFramework, ModuleFunctions
 from distopt.adapters.losses import UserLoss
 from distopt.records import Kind, Metric
 from distopt.rules import Params
-from distopt.system import randomness
 from distopt.tasks import Key, ModelState, Task
 from distopt.tasks.own_loss import fixed_key
 from distopt.trees import is_key
@@ -54,23 +51,7 @@ class Nnx(JaxFramework):
         return _make_functions(lambda rngs: nnx.clone(build(rngs)))
 
 
-@contextmanager
-def _tracers_as_arrays() -> Iterator[None]:
-    """Let a traced constructor store arrays in attributes, which Flax on Python 3.11 would take for static values.
-
-    It must not hold for a forward pass, whose attributes would then change the structure of the module.
-    """
-    with randomness.LOCK:  # which a user's model holds whenever it is traced
-        added = set(jax.core.Tracer.__subclasses__()) - DATA_REGISTRY
-        DATA_REGISTRY.update(added)
-        try:
-            yield
-        finally:
-            DATA_REGISTRY.difference_update(added)
-
-
 def _make_functions(make: Callable[[nnx.Rngs], nnx.Module]) -> ModuleFunctions:
-    make = _tracers_as_arrays()(make)
     module = nnx.eval_shape(lambda: make(nnx.Rngs(0)))
     graph, *abstract, streams, _ = _split(module)
 

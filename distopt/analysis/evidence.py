@@ -175,7 +175,7 @@ class PooledTimes(NamedTuple):
         gap = judge_differences(self._subtract_logarithms(leader), self.strata[0][0].luck, margin, lead=margin)
         if leader.misses or not np.isfinite(np.concatenate(self.log_medians)).all():
             return gap
-        ratio = _average_logarithms(list(map(np.subtract, self.log_medians, leader.log_medians)))
+        ratio = _average_logarithms(list(map(np.subtract, self.log_medians, leader.log_medians, strict=True)))
         if not self.misses:
             return gap._replace(interval=ratio)
         bound = ratio.value if ratio.value >= 1 else math.nan
@@ -185,7 +185,7 @@ class PooledTimes(NamedTuple):
         """Return the mean over the strata for each search and seed that all workloads have."""
         strata = []
         for own, of_leader in zip(self.strata, leader.strata, strict=True):
-            strata.append(_average_runs(list(map(Times.subtract_logarithms, own, of_leader))))
+            strata.append(_average_runs(list(map(Times.subtract_logarithms, own, of_leader, strict=True))))
         return np.array(list(_average_runs(strata).values()))
 
 

@@ -1,7 +1,6 @@
 """`distopt doctor`: show what this machine offers, verify its GPUs, or measure how fast processes exchange."""
 
 import argparse
-import sys
 from math import isfinite
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -78,17 +77,14 @@ def _verify_gpus(args: argparse.Namespace) -> int:
     from distopt.system.files.atomic import write_atomically
     from distopt.testing.gpu import checks
     from distopt.testing.gpu.machine import Machine
-    from distopt.testing.gpu.regressions import list_regressions
 
     recorded = provenance()
     results: list[dict[str, Any]] = []
-    warnings = list_regressions(recorded["versions"]["jaxlib"], os.environ.get("XLA_FLAGS", ""))
     report = {
         "versions": recorded["versions"] | checks.list_libraries(),
         "host": {key: value for key, value in recorded["host"].items() if key != "name"},
         "variables": {name: value for name, value in os.environ.items() if name.startswith(VARIABLES)},
         "checks": results,
-        "warnings": warnings,
     }
 
     def save() -> None:
@@ -108,8 +104,6 @@ def _verify_gpus(args: argparse.Namespace) -> int:
     elif failed:
         where = f"the details are in {args.output}" if args.output else "--output gpu.json writes the details"
         say(f"{failed} of {len(results)} checks failed; {where}")
-    for warning in warnings:
-        say(f"warning: {warning}", file=sys.stderr)
     return 1 if failed else 0
 
 

@@ -22,7 +22,7 @@ def applies(config: DictConfig) -> bool:
         if ":" not in name and name not in plugins.registered("optimizers"):
             return False
         given: Any = OmegaConf.to_container(config.optimizer, resolve=True)
-    except (OmegaConfBaseException, AttributeError, RecursionError):  # validation reports it
+    except OmegaConfBaseException, AttributeError, RecursionError:  # validation reports it
         return False
     from distopt.config import signatures
 

@@ -75,8 +75,9 @@ def stratified(labels: np.ndarray, fraction: float) -> tuple[np.ndarray, np.ndar
     order = order[np.argsort(labels[order], kind="stable")]
     held_out = np.diff(np.floor(np.arange(len(labels) + 1) * fraction)) > 0
     kept = np.bincount(labels[order[~held_out]], minlength=int(labels.max(initial=0)) + 1)
-    _, first = np.unique(labels[order], return_index=True)
-    held_out[first[kept[labels[order[first]]] == 0]] = False
+    classes, first = np.unique(labels[order], return_index=True)
+    is_lost = kept[classes] == 0
+    held_out[first[is_lost]] = False
     return np.sort(order[~held_out]), np.sort(order[held_out])
 
 

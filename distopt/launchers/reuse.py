@@ -2,9 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 _scopes = 0  # open calls of `across_runs`
 _held: list[Any] = []  # at most one resource
@@ -25,7 +23,7 @@ def across_runs() -> Iterator[None]:
 
 
 @contextmanager
-def resource(make: Callable[[], AbstractContextManager[T]], suits: Callable[[T], bool]) -> Iterator[T]:
+def resource[T](make: Callable[[], AbstractContextManager[T]], suits: Callable[[T], bool]) -> Iterator[T]:
     """Yield the resource of the run before if it suits, else a new one; after an exception none is kept."""
     if _held and not suits(_held[0]):
         release()

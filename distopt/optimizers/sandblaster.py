@@ -31,7 +31,7 @@ other noise change f from pass to pass, which breaks both H and the line search:
 """
 
 from collections.abc import Callable
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import jax
 import jax.numpy as jnp
@@ -57,7 +57,6 @@ from distopt.rules import (
 from distopt.settings import require_number, require_whole
 from distopt.trees import InPlace, either, norms
 
-T = TypeVar("T")
 LEAST_CURVATURE = 1e-10  # of s·y / ‖y‖²; a pair with no more restarts the method
 
 
@@ -170,7 +169,7 @@ def _nothing(vector: jax.Array) -> Sums:
     return Sums(jnp.zeros_like(vector), jnp.zeros(()), jnp.zeros((), jnp.int32))
 
 
-def _apply_if(condition: jax.Array, function: Callable[[T], T], value: T) -> T:
+def _apply_if[T](condition: jax.Array, function: Callable[[T], T], value: T) -> T:
     """Return a function's result if a condition holds, else its argument. A loop, since a choice would copy that."""
     result: T = jax.lax.fori_loop(0, condition.astype(jnp.int32), lambda _, value: function(value), value)
     return result

@@ -9,13 +9,12 @@ from collections.abc import Callable, Hashable, Iterator, Mapping
 from contextlib import contextmanager
 from operator import attrgetter
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from distopt.plugins import pickled
 from distopt.system.files import bundle
 from distopt.system.files.bundle import Bundle
 
-T = TypeVar("T")
 MAIN = "__main__"
 
 _copies: dict[str, Bundle] = {}  # from another process or from a run's folder, by name
@@ -86,7 +85,7 @@ def frozen(copies: Mapping[str, Bundle] | None = None) -> Iterator[None]:
                 bundle.forget(each)
 
 
-def compute_once(key: Hashable, compute: Callable[[], T]) -> T:
+def compute_once[T](key: Hashable, compute: Callable[[], T]) -> T:
     """Return something that depends on what the user's code reads; within `frozen` it is computed only once."""
     known = {} if _computed is None else _computed
     key = key, *(each.digest for each in _copies.values())

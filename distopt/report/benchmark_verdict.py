@@ -52,7 +52,7 @@ def list_settings(duels: pd.DataFrame) -> Iterator[tuple[str, str]]:
     reached = duels[duels["setting"] != ""].sort_values(["workload", "ratio"], kind="stable")
     titles: dict[str, list[str]] = {}
     for (workload, links), rows in reached.groupby(["workload", "links"], sort=False):
-        settings = list(map(_spell_setting, rows["setting"], rows["inner"]))
+        settings = list(map(_spell_setting, rows["setting"], rows["inner"], strict=True))
         ((setting, count),) = Counter(settings).most_common(1)
         share = f" ({count} of {len(rows)} conditions)" if count < len(rows) else ""
         command = rows["command"].iloc[settings.index(setting)] or setting

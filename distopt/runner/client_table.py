@@ -31,5 +31,7 @@ def _keys(experiment: Experiment) -> dict[str, list[object]]:
     keys = data.keys[:]
     if any(len(np.unique(keys[shard])) != 1 for shard in shards):
         return {}
-    names = data.key_names[[keys[shard[0]] for shard in shards]]
+    first_samples = [int(shard[0]) for shard in shards]
+    shard_keys = keys[first_samples]
+    names = data.key_names[shard_keys]
     return {"key": [int(name) for name in names] if names.dtype.kind == "f" else names.tolist()}

@@ -32,7 +32,8 @@ class Terminal(Console):
 
     def render_str(self, text: str, **options: Any) -> Text:
         """Take every text as it is: without markup, names of emoji and control characters."""
-        return super().render_str(printable(text, keep="\n"), **options | {"markup": False, "emoji": False})
+        options.update(markup=False, emoji=False)
+        return super().render_str(printable(text, keep="\n"), **options)
 
     def on_broken_pipe(self) -> None:
         """Go on without a reader; Rich would end the process."""

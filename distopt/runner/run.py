@@ -170,7 +170,7 @@ def _open_folders(runs: Sequence[ActiveRun], watch: Watch, resources: ExitStack)
     try:
         for active in runs:
             active.open(resources)
-    except (DistoptError, OSError):
+    except DistoptError, OSError:
         for active in runs:
             active.discard_new_folder()
         raise

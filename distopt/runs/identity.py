@@ -55,7 +55,7 @@ def hash_path(key: str, path: str | Path) -> str | None:
     try:
         within = Path(path).expanduser() / WITHIN.get(key, "")
         return digest.of_file(within if within.exists() else path)
-    except (OSError, RuntimeError, ValueError):
+    except OSError, RuntimeError, ValueError:
         return None
 
 

@@ -63,7 +63,7 @@ def find_scheme(settings: Mapping[str, Any]) -> Scheme:
 def _is_encoding(name: Any) -> bool:
     try:
         b"\0\0\0\0".decode(name, "replace")
-    except (LookupError, TypeError, ValueError):
+    except LookupError, TypeError, ValueError:
         return False
     return True
 

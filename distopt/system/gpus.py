@@ -181,8 +181,8 @@ def ask(framework: Framework, chosen: str | None) -> tuple[list[Gpu], str]:
         return [], (child.stderr.strip() or f"exit code {child.returncode}").splitlines()[-1]
     described, error = json.loads(answers[-1])
     names = map(str, range(len(described))) if chosen is None else map(str.strip, chosen.split(","))
-    working = [(name, *gpu) for name, gpu in zip(names, described, strict=False) if gpu]
-    return [Gpu(name, size, kind) for name, kind, size in working], error
+    working = [(name, gpu) for name, gpu in zip(names, described, strict=False) if gpu]
+    return [Gpu(name, size, kind) for name, (kind, size) in working], error
 
 
 def allocate_on_demand() -> None:

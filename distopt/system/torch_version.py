@@ -6,7 +6,7 @@ from importlib import import_module, metadata
 
 from distopt.errors import advise_installing
 
-OLDEST = (2, 13)
+OLDEST = (2, 16)
 
 
 def describe_outdated_torch() -> str | None:

@@ -178,7 +178,7 @@ def _compiled(task: Task) -> _Programs:
 
     def of_all(theta: jax.Array, full: Batch, last: Batch) -> tuple[jax.Array, ...]:
         each = jax.lax.map(lambda batch: of_samples(theta, batch), full)
-        return *map(jnp.append, each, of_samples(theta, last)), of_penalty(theta)
+        return *map(jnp.append, each, of_samples(theta, last), strict=True), of_penalty(theta)
 
     slope, pull = jax.grad(of_samples, has_aux=True), jax.grad(of_penalty)
 
@@ -203,6 +203,6 @@ def _fusing_gathers() -> dict[str, Any] | None:
         return None
     try:
         jax.jit(jnp.negative, compiler_options=options).lower(0.0).compile()
-    except (RuntimeError, ValueError):
+    except RuntimeError, ValueError:
         return None
     return options

@@ -5,9 +5,7 @@ from functools import partial
 from typing import Any
 
 import jax
-from jax.extend.core import ClosedJaxpr, Jaxpr, JaxprEqn, Literal, jaxprs_in_params
-
-WHILE_TRACING = jax.Inline.JAX_EARLY if hasattr(jax, "Inline") else True  # since JAX has the choice, True inlines later
+from jax.extend.core import Jaxpr, JaxprEqn, Literal, jaxprs_in_params
 
 Rule = Callable[[JaxprEqn], Callable[..., Any] | None]
 """From an equation to the function of its operands that takes its place; None leaves it alone."""
@@ -17,9 +15,9 @@ def replace_equations(function: Callable[..., Any], rule: Rule) -> Callable[...,
     """Return a function of arrays with a rule's replacements, also inside its calls, loops and branches."""
 
     def call(*arguments: Any) -> Any:
-        inlined = jax.jit(function, inline=WHILE_TRACING)
+        inlined = jax.jit(function, inline=jax.Inline.JAX_EARLY)
         traced = inlined.trace(*arguments)
-        if not contains(traced.jaxpr.jaxpr, rule):
+        if not contains(traced.jaxpr, rule):
             return inlined(*arguments)  # not traced again
         closed, like = jax.make_jaxpr(inlined, return_shape=True)(*arguments)
         results = interpret_jaxpr(closed, partial(apply_rule, rule), *jax.tree.leaves(arguments))
@@ -34,10 +32,9 @@ def contains(jaxpr: Jaxpr, is_wanted: Callable[[JaxprEqn], object]) -> bool:
     return any(map(is_wanted, jaxpr.eqns)) or any(contains(each, is_wanted) for each in inner)
 
 
-def interpret_jaxpr(closed: ClosedJaxpr, compute: Callable[..., Any], *arguments: Any) -> list[Any]:
+def interpret_jaxpr(jaxpr: Jaxpr, compute: Callable[..., Any], *arguments: Any) -> list[Any]:
     """Return the results of a traced function, each of whose equations is `compute(equation, *operands)`."""
-    jaxpr = closed.jaxpr
-    values = dict(zip((*jaxpr.constvars, *jaxpr.invars), (*closed.consts, *arguments), strict=True))
+    values = dict(zip((*jaxpr.constvars, *jaxpr.invars), (*jaxpr.consts, *arguments), strict=True))
 
     def read(variable: Any) -> Any:
         return variable.val if isinstance(variable, Literal) else values[variable]
@@ -61,8 +58,6 @@ def _nested(value: Any, rule: Rule) -> Any:
     """Return a parameter of an equation, rewritten if it is the body of a call, a loop or a branch."""
     if type(value) is tuple:
         return tuple(_nested(each, rule) for each in value)
-    if isinstance(value, ClosedJaxpr) and contains(value.jaxpr, rule):
-        return jax.make_jaxpr(partial(interpret_jaxpr, value, partial(apply_rule, rule)))(*value.in_avals)
     if isinstance(value, Jaxpr) and contains(value, rule):
-        return _nested(ClosedJaxpr(value, ()), rule).jaxpr
+        return jax.make_jaxpr(partial(interpret_jaxpr, value, partial(apply_rule, rule)))(*value.in_avals)
     return value

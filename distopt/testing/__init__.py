@@ -96,7 +96,7 @@ def train(experiment: Experiment, order: Iterable[int | tuple[int, Sequence[int]
     replica = Replica(experiment)
     engine = Single(experiment, replica)
 
-    def training() -> Generator[News, None, None]:
+    def training() -> Generator[News]:
         outcomes.append((yield from loop.train(experiment, updates, engine, replica, Watch(), lambda: False)))
 
     for news in training():

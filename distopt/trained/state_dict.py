@@ -40,7 +40,7 @@ def _read_outline(recorded: Any) -> Outline | None:
         names = {str(key): str(name) for key, name in recorded["names"].items()}
         state = {name: (tuple(shape), np.dtype(dtype)) for name, (shape, dtype) in recorded["state"].items()}
         return Outline(names, state, recorded["frozen"])
-    except (AttributeError, KeyError, TypeError, ValueError):
+    except AttributeError, KeyError, TypeError, ValueError:
         return None
 
 

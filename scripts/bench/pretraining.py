@@ -90,7 +90,7 @@ def has_trained(run: Path) -> bool:
     """Return whether a running run has recorded a commit."""
     try:
         return (run / "commits.arrow").stat().st_size > 0 and len(distopt.load(run).commits) > 0
-    except (OSError, ResultsError):
+    except OSError, ResultsError:
         return False
 
 

@@ -195,7 +195,7 @@ def measure_challengers(method: ChallengedMethod, trials: Sequence[Row], console
         gains = {key: published[key].time / timed[key].time for key in published if key in timed}
         challengers.append({"setting": trial["setting"], "gain": round(max(gains.values(), default=0.0), 3)})
         if challengers[-1]["gain"] >= REPLACES:
-            renewed = [*map(_add_challenger, renewed, finals)]
+            renewed = [*map(_add_challenger, renewed, finals, strict=True)]
     return method._replace(renewed=renewed, trials=method.trials + len(trials), challengers=challengers)
 
 

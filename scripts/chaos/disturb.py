@@ -160,7 +160,7 @@ def _hit(
             return True
         time.sleep(rng.uniform(*STOP_S))
         victim.send_signal(signal.SIGCONT)
-    except (IndexError, psutil.Error):
+    except IndexError, psutil.Error:
         return False
     return True
 
@@ -183,6 +183,6 @@ def recorded(run: Path) -> int:
         with (run / "commits.arrow").open("rb") as file:
             for batch in pa.ipc.open_stream(file):
                 rows += batch.num_rows
-    except (OSError, pa.ArrowException):
+    except OSError, pa.ArrowException:
         pass
     return rows

@@ -16,7 +16,7 @@ def pass_or_jam() -> None:
     """Block for ever in the one thread that removes the file."""
     try:
         os.unlink(os.environ[VARIABLE])
-    except (KeyError, FileNotFoundError):
+    except KeyError, FileNotFoundError:
         return
     threading.Event().wait()
 

@@ -122,10 +122,10 @@ def _format_signature(function: ast.FunctionDef) -> str:
     """Return a signature on one line if it fits, or else with a line for each parameter."""
     arguments = function.args
     defaults = [None] * (len(arguments.args) - len(arguments.defaults)) + arguments.defaults
-    parameters = list(map(_format_parameter, arguments.args, defaults))
+    parameters = list(map(_format_parameter, arguments.args, defaults, strict=True))
     if arguments.vararg or arguments.kwonlyargs:
         parameters.append(f"*{ast.unparse(arguments.vararg)}" if arguments.vararg else "*")
-    parameters += map(_format_parameter, arguments.kwonlyargs, arguments.kw_defaults)
+    parameters += map(_format_parameter, arguments.kwonlyargs, arguments.kw_defaults, strict=True)
     if arguments.kwarg:
         parameters.append(f"**{ast.unparse(arguments.kwarg)}")
     start, end = f"def {function.name}(", f") -> {ast.unparse(function.returns)}" if function.returns else ")"

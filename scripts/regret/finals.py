@@ -151,7 +151,7 @@ def draw_verdict(copies: Sequence[Tuned], goal: Goal, case: tuple[float, float],
     """Return the verdict of a tuning of two copies, of which the second is made worse; `reversed` if it is ahead."""
     gap, collapsed_share = case
     seeds = random.permutation(len(FINAL_SEEDS))
-    better, worse = (copies[i] for i in random.choice(len(copies), 2, replace=False))
+    better, worse = (copies[i] for i in random.choice(len(copies), 2, replace=False).tolist())
     untrained = 0.1 if goal.metric == ACCURACY else math.log(10)
     runs = {"better": [better.final[seed] for seed in seeds], "worse": []}
     for seed in seeds:

@@ -16,7 +16,9 @@ def judge(cells: pd.DataFrame) -> list[Claim]:
     """Return the claims that `table.cells` decides; every check is also applied to the published numbers."""
     makers = _robust, _crowded, _wins, _losses, _recovery, _training, _workers, _flattening
     pairs = [(make(cells), make(table.as_published(cells))) for make in makers]
-    return [ours._replace(checks=[*map(Check.beside, ours.checks, theirs.checks)]) for ours, theirs in pairs]
+    return [
+        ours._replace(checks=[*map(Check.beside, ours.checks, theirs.checks, strict=True)]) for ours, theirs in pairs
+    ]
 
 
 def _check(criterion: str, values: pd.Series | pd.DataFrame, rule: Callable[[], tuple[str, object]]) -> Check:

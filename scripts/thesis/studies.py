@@ -104,7 +104,7 @@ def _toy(study: str, experiment: str, seconds: float, axes: Mapping[str, tuple],
         Planned(
             study,
             {key.rpartition(".")[2]: value for key, value in zip(axes, values, strict=True)},
-            (f"experiment=thesis/{experiment}", *settings, *map("{}={}".format, axes, values)),
+            (f"experiment=thesis/{experiment}", *settings, *map("{}={}".format, axes, values, strict=True)),
             seconds,
         )
         for values in product(*axes.values())

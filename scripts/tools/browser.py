@@ -34,7 +34,8 @@ def show(browser: Browser, file: Path, **settings: Any) -> tuple[Page, list[str]
 
     A problem is a warning or an error in the console, an exception, or a request for anything but the page itself.
     """
-    page = browser.new_page(**{"viewport": {"width": 1280, "height": 900}} | settings)
+    settings.setdefault("viewport", {"width": 1280, "height": 900})
+    page = browser.new_page(**settings)
     page.set_default_timeout(TIMEOUT_MS)
     wrong: list[str] = []
 

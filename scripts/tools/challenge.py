@@ -8,7 +8,7 @@ from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from itertools import count, cycle
 from random import Random
 from statistics import geometric_mean
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from distopt.config.spaces import Choices, Range
 from distopt.schema.overrides import Overrides
@@ -23,7 +23,6 @@ PATIENCE = 1.5  # times the fastest known time, after which such a trial's later
 BREADTHS = (1.0, 0.4)  # of alternate trials: one draws nearly everything anew, the next stays closer
 AT_END = 1 / 7  # the share of draws at each end of a linear range, since the best momentum is often there
 DRAWS = 100  # for a trial, of which the first valid and new one counts
-Condition = TypeVar("Condition", bound=Hashable)
 
 
 class Factor(NamedTuple):
@@ -67,7 +66,7 @@ class Timed(NamedTuple):
     time: float
 
 
-class Trial(NamedTuple, Generic[Condition]):
+class Trial[Condition: Hashable](NamedTuple):
     """A setting that was drawn."""
 
     setting: Overrides
@@ -75,7 +74,7 @@ class Trial(NamedTuple, Generic[Condition]):
     times: Mapping[Condition, float]  # geometric means over its runs; infinite if one of these was ended
 
 
-class Defender(NamedTuple, Generic[Condition]):
+class Defender[Condition: Hashable](NamedTuple):
     """A published method."""
 
     published: Mapping[Condition, Timed]
@@ -92,7 +91,7 @@ def read_hyperparameters(config: Mapping[str, Any]) -> dict[str, Any]:
     return {key: value for key, value in settings.items() if not key.endswith(".name")}
 
 
-def run_challenge(
+def run_challenge[Condition: Hashable](
     defender: Defender[Condition], trials: int, seed: str, suggested: Sequence[Overrides] = ()
 ) -> list[Trial[Condition]]:
     """Return the trials of some suggested settings, and of so many random ones."""
@@ -111,7 +110,9 @@ def run_challenge(
     return made
 
 
-def borrow_settings(defender: Defender[Condition], winners: Iterable[Overrides]) -> list[Overrides]:
+def borrow_settings[Condition: Hashable](
+    defender: Defender[Condition], winners: Iterable[Overrides]
+) -> list[Overrides]:
     """Return settings that give a method what won for other methods, as far as it has those hyperparameters.
 
     Each winner changes the published setting with the nearest window twice: wholly, and leaving what that has tuned.
@@ -129,7 +130,9 @@ def borrow_settings(defender: Defender[Condition], winners: Iterable[Overrides])
     return [setting for setting in new if defender.read_values(setting) is not None]
 
 
-def choose_challengers(published: Mapping[Condition, Timed], trials: Sequence[Trial[Condition]]) -> list[Overrides]:
+def choose_challengers[Condition: Hashable](
+    published: Mapping[Condition, Timed], trials: Sequence[Trial[Condition]]
+) -> list[Overrides]:
     """Return the fastest trial's setting under each condition, if it promises to replace the published one."""
     challengers = []
     for condition, timed in published.items():
@@ -139,7 +142,7 @@ def choose_challengers(published: Mapping[Condition, Timed], trials: Sequence[Tr
     return [*dict.fromkeys(challengers)]
 
 
-def _race_setting(
+def _race_setting[Condition: Hashable](
     defender: Defender[Condition], setting: Overrides, limits: Mapping[Condition, float], numbers: Iterable[int]
 ) -> Trial[Condition]:
     """Run a setting on further seeds for as long as it is ahead under some condition, since a lead may be luck."""
@@ -157,7 +160,7 @@ def _average_times(times: Sequence[float]) -> float:
     return math.inf if math.inf in times else geometric_mean(times)
 
 
-def _draw_valid(
+def _draw_valid[Condition: Hashable](
     defender: Defender[Condition], parent: Overrides, breadth: float, random: Random, tried: Sequence[Overrides]
 ) -> Overrides:
     values = defender.read_values(parent) or {}

@@ -4,7 +4,6 @@ import json
 import multiprocessing
 import sys
 from contextlib import nullcontext
-from importlib.metadata import version
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
@@ -17,7 +16,7 @@ from distopt.cli import main
 from distopt.launchers.inprocess.one_by_one import Single
 from distopt.system import gpus
 from distopt.system.files.npz import read_arrays
-from distopt.testing.gpu import checks, machine, regressions
+from distopt.testing.gpu import checks, machine
 from distopt.testing.gpu.checks import CHECKS, FAILED, PASSED, SKIPPED, find_clashes, verify
 from distopt.testing.gpu.machine import Answer, Failure, Machine
 from distopt.training.evaluation import splits
@@ -181,16 +180,6 @@ def test_without_a_gpu_the_command_fails_and_writes_its_report(tmp_path, monkeyp
     report = json.loads((tmp_path / "gpu.json").read_text())
     assert (report["versions"]["jax"], report["variables"]["JAX_PLATFORMS"]) == (jax.__version__, "cpu")
     assert {check["status"] for check in report["checks"][2:]} == {SKIPPED}
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("is_affected", "flags"), [(True, ""), (True, regressions.NATIVE_ATOMICS), (False, "")])
-def test_a_regression_of_jaxlib_is_named_until_it_is_remedied(monkeypatch, capsys, is_affected, flags):
-    monkeypatch.setattr(checks, "verify", lambda _: [])
-    monkeypatch.setattr(regressions, "SLOW_SCATTER", [version("jaxlib")] * is_affected)
-    monkeypatch.setenv("XLA_FLAGS", flags)
-    assert main(["doctor", "--gpu"]) == 0
-    assert (f"set XLA_FLAGS={regressions.NATIVE_ATOMICS}" in capsys.readouterr().err) == (is_affected and not flags)
 
 
 @pytest.mark.parametrize("arguments", ["--gpu --network", "--gpu --processes 2", "--output a", "--gpu --output no/a"])

@@ -96,7 +96,9 @@ def test_digits_without_the_packaged_file(monkeypatch: pytest.MonkeyPatch, tmp_p
 
     monkeypatch.setattr(digits, "distribution", lambda name: Elsewhere())
     found = datasets.load({"name": "digits"})
-    assert all(map(np.array_equal, (*found.train, *found.validation), (*expected.train, *expected.validation)))
+    assert all(
+        map(np.array_equal, (*found.train, *found.validation), (*expected.train, *expected.validation), strict=True)
+    )
 
 
 def test_stratified_split_is_fixed_disjoint_and_even() -> None:

@@ -38,8 +38,8 @@ def test_equal_parts(scheme: str) -> None:
 @pytest.mark.parametrize("scheme", [scheme for scheme in DISJOINT if scheme != "contiguous"])
 def test_seed_decides(scheme: str) -> None:
     first, again, other = (partition(len(LABELS), LABELS, 8, scheme, alpha=1.0, seed=seed) for seed in (0, 0, 1))
-    assert all(map(np.array_equal, first, again))
-    assert not all(map(np.array_equal, first, other))
+    assert all(map(np.array_equal, first, again, strict=True))
+    assert not all(map(np.array_equal, first, other, strict=True))
 
 
 def test_sorted_by_label() -> None:
@@ -99,5 +99,5 @@ def test_pathological_parts_are_paired_at_random():
 @pytest.mark.parametrize("name", SCHEMES)
 def test_a_scheme_is_what_it_declares(name):
     first, second = (partition(1000, labels, 10, name, 0.5, 0) for labels in (LABELS[:1000], np.arange(1000) % 10))
-    assert SCHEMES[name].is_by_label != all(map(np.array_equal, first, second))
+    assert SCHEMES[name].is_by_label != all(map(np.array_equal, first, second, strict=True))
     assert SCHEMES[name].is_uneven == ([*map(len, first)] != [*map(len, second)])

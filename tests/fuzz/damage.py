@@ -2,13 +2,11 @@
 
 import warnings
 from collections.abc import Callable
-from typing import TypeVar
 
 from hypothesis import strategies as st
 
 from distopt.errors import ConfigError, DistoptError
 
-Result = TypeVar("Result")
 QUOTATIONS = 2  # of a user's text in a refusal: in the cause and in the remedy
 
 
@@ -31,7 +29,7 @@ def damaged(draw: st.DrawFn, good: bytes) -> bytes:
     return bytes(content)
 
 
-def read_or_refuse(read: Callable[[], Result], given: str = "") -> Result | None:
+def read_or_refuse[Result](read: Callable[[], Result], given: str = "") -> Result | None:
     """Return what `read` returns, or None if it refuses in a way that a user can use.
 
     A refusal may quote the text that the user has `given`, whose own line breaks do not count.

@@ -31,5 +31,5 @@ def test_a_jax_model_trains():
 @pytest.mark.parametrize("model", ["model=./net.py:net", "model=hf model.id=distilbert/distilgpt2 dataset=pydoc"])
 def test_a_pytorch_model_is_refused_with_the_remedy(model):
     Path("net.py").write_text("import torch\ndef net():\n    return torch.nn.Linear(64, 10)\n")
-    with pytest.raises(ConfigError, match=r"needs PyTorch 2.13 or newer, and 2.9.1\+cu128 is installed; .*pip install"):
+    with pytest.raises(ConfigError, match=r"needs PyTorch 2.16 or newer, and 2.9.1\+cu128 is installed; .*pip install"):
         distopt.run(f"launcher=sim {model}")

@@ -147,7 +147,7 @@ def test_stacked_layers_are_treated_as_separate_ones():
         return results, Cut(tree, 3, strided=False, layout=layout).apart(tree)
 
     expected, actual = map(
-        jax.jit(apply_methods, static_argnums=0, compiler_options=choose_hasty_options()), tasks, trees
+        jax.jit(apply_methods, static_argnums=0, compiler_options=choose_hasty_options()), tasks, trees, strict=True
     )
     np.testing.assert_array_equal(actual[1], expected[1])
     for one, other in zip(expected[0], actual[0], strict=True):

@@ -63,7 +63,7 @@ def _grid_sample(x: Any, grid: Any, interpolation: int, padding: int, align_corn
     ]
     pixels, samples = jnp.moveaxis(x, 1, -1), jnp.arange(len(x)).reshape(-1, *[1] * len(taps))
     corners = (zip(*corner, strict=True) for corner in product(*taps))
-    total = sum(pixels[samples, *places] * math.prod(weights)[..., None] for places, weights in corners)
+    total = sum(pixels[samples, *places] * jnp.expand_dims(math.prod(weights), -1) for places, weights in corners)
     return jnp.moveaxis(total, -1, 1).astype(x.dtype)
 
 

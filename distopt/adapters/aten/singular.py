@@ -42,7 +42,7 @@ def norm(x: Any, order: float, axes: tuple[int, ...] | None, keepdims: bool) -> 
     if order == 2:
         return sqrt(jnp.sum(x * x, axes, keepdims=keepdims))
     if order in (0, 1) or math.isinf(order):
-        return jnp.linalg.vector_norm(absolute(x), axis=axes, keepdims=keepdims, ord=order)  # type: ignore[arg-type]
+        return jnp.linalg.vector_norm(absolute(x), axis=axes, keepdims=keepdims, ord=order)
     return power(jnp.sum(absolute(x) ** order, axes, keepdims=keepdims), 1 / order)
 
 

@@ -287,7 +287,7 @@ class Trial:
             outputs = self._take_steps(names)
         except Exception:  # the module may fail in any way if it keeps one attribute, and loses another
             return False
-        return all(map(are_close, outputs, self._outputs))
+        return all(map(are_close, outputs, self._outputs, strict=True))
 
 
 def _fits_array(variable: Variable) -> bool:

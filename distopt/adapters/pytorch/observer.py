@@ -103,5 +103,5 @@ def _has_same_items(live: Collection[Any], saved: Any) -> bool:
     if len(live) != len(saved):
         return False
     if isinstance(live, dict):
-        return all(map(is_, live.values(), saved.values()))
-    return live == saved if isinstance(live, set) else all(map(is_, live, saved))
+        return all(map(is_, live.values(), saved.values(), strict=True))
+    return live == saved if isinstance(live, set) else all(map(is_, live, saved, strict=True))

@@ -3,14 +3,12 @@
 import os
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from distopt.datasets.builtin.downloads import download_file
 from distopt.datasets.spec import DataSpec
 from distopt.errors import DataError
 from distopt.system.files.folders import cache
-
-Found = TypeVar("Found")
 
 
 class Source(NamedTuple):
@@ -93,12 +91,12 @@ def folders(name: str, root: str | None) -> list[Path]:
     return [*chosen_by_environment, cache(name), *SOURCES[name].system]
 
 
-def find(name: str, root: str | None, pick: Callable[[Path], Found | None]) -> Found | None:
+def find[Found](name: str, root: str | None, pick: Callable[[Path], Found | None]) -> Found | None:
     """Return the result of `pick` for the first folder in which it recognises the data set's files, or None."""
     return next((files for folder in folders(name, root) if (files := pick(folder)) is not None), None)
 
 
-def obtain(spec: DataSpec[Location], pick: Callable[[Path], Found | None]) -> Found:
+def obtain[Found](spec: DataSpec[Location], pick: Callable[[Path], Found | None]) -> Found:
     """Return the result of `pick` for the data set's files on this machine; download them if needed and allowed.
 
     Raises:

@@ -59,7 +59,7 @@ def decode_json(value: Any) -> Any:
     while isinstance(decoded, str):
         try:
             decoded = json.loads(decoded, strict=False)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return value
     return decoded if isinstance(decoded, dict | list | None) else value
 

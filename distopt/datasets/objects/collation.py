@@ -107,7 +107,7 @@ class Collator(NamedTuple):
             with np.errstate(over="ignore"):
                 return found.astype(self.stored or np.float32, copy=False)
         if found.itemsize > INT32.dtype.itemsize and (beyond := (found < INT32.min) | (found > INT32.max)).any():
-            i = numbers[np.argwhere(beyond)[0, 0]]
+            i = numbers[int(np.argwhere(beyond)[0, 0])]
             raise self.refusal(i, f"holds {found[beyond][0]}, beyond 32 bits; renumber it, or leave the field out")
         return found.astype(np.int32) if found.itemsize > INT32.dtype.itemsize else found
 

@@ -35,7 +35,7 @@ def collect_fields(
             arrays[use.label] = labels[i]
         arrays |= part.arrays
         samples.append(tuple(arrays[field] for field in chosen))
-    fields = tuple(map(_described, chosen, samples[0]))
+    fields = tuple(map(_described, chosen, samples[0], strict=True))
     if classifies:
         samples = [(check_features(as_float32(x), name, chosen[0]), y) for x, y in samples]
     key_names, keys = _keys(spec, parts, use.key) if use.key else (None, labels)

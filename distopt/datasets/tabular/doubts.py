@@ -63,7 +63,8 @@ def of_values(values: Columns, roles: Roles, spec: TableSpec) -> list[str]:
         return []
     code, other = np.zeros((2, len(names)))
     for start, some in chunks(x):
-        rows = np.nan_to_num(np.c_[some[:, numeric], y[start : start + len(some)]] if target else some[:, numeric])
+        columns = np.c_[some[:, numeric], y[start : start + len(some)]] if target else some[:, numeric]
+        rows = np.nan_to_num(columns)
         sizes = np.abs(rows)
         extreme = rows[sizes.argmax(axis=0), np.arange(len(names))]
         code = np.where(np.abs(extreme) > np.abs(code), extreme, code)

@@ -4,7 +4,6 @@ import re
 from collections.abc import Callable, Sequence
 from functools import lru_cache, partial
 from itertools import chain, islice
-from typing import TypeVar
 
 import numpy as np
 from numpy.typing import NDArray
@@ -15,7 +14,6 @@ from distopt.errors import ConfigError, listed
 from distopt.system.files.untrusted import BROKEN, reason, regular
 
 Numbers = NDArray[np.float64]
-Content = TypeVar("Content")
 BLANKS = frozenset(gap for gap in cells.GAPS if not gap.startswith("#"))  # a spreadsheet's error is no blank cell
 
 
@@ -91,7 +89,7 @@ def _find_column(frame: frames.Frame, name: str) -> str | None:
     return frame.find(name) or (alike[0] if len(alike) == 1 else None)
 
 
-def read_table(
+def read_table[Content](
     key: str, path: str, headers: tuple[tuple[str, ...], ...], parse: Callable[[NumericTable], Content]
 ) -> Content:
     """Read and parse a `NumericTable`, once for each version of its file; raises ConfigError."""
@@ -103,7 +101,7 @@ def read_table(
 
 
 @lru_cache(maxsize=4)
-def _read_version(
+def _read_version[Content](
     key: str,
     path: str,
     headers: tuple[tuple[str, ...], ...],

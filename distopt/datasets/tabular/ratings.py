@@ -132,8 +132,8 @@ def _group_by_user(data: Dataset, users: "pd.Index", spec: TableSpec) -> tuple[D
     counts = [np.bincount(pairs[0], minlength=shape[0]) for pairs in (train, validation)]
     if len(complete := np.flatnonzero(counts[0] + counts[1] == shape[1])):
         raise DataError(
-            f"dataset.user={spec.options.user}: {users[complete[0]]} has all {shape[1]:,} items of {file}, and none is "
-            "left to rank below them; leave this user out"
+            f"dataset.user={spec.options.user}: {users[int(complete[0])]} has all {shape[1]:,} items of {file}, and "
+            "none is left to rank below them; leave this user out"
         )
     longest = [int(count.max()) for count in counts]
     try:

@@ -3,13 +3,10 @@
 import os
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import cache
-from typing import TypeVar
 
 import jax
 
 from distopt.runs.provenance import cores
-
-T = TypeVar("T")
 
 
 @cache
@@ -24,7 +21,7 @@ def get_thread_pool(times: int = 1) -> list[ThreadPoolExecutor]:
     return get_core_pool() * times if jax.default_backend() == "cpu" else get_core_pool()[:1]
 
 
-def make_finished_future(value: T) -> Future[T]:
+def make_finished_future[T](value: T) -> Future[T]:
     """Return what a thread would return for a value that is there already."""
     future: Future[T] = Future()
     future.set_result(value)

@@ -165,12 +165,12 @@ class Driver:
         has_failed = self._failure or (self._servers_stop and self._servers_stop.is_by_machine)
         return bool(has_failed) and self._checkpoint_plan.is_on and not self._faults.continues_without_workers
 
-    def _take_last_checkpoint(self) -> Generator[News, None, None]:
+    def _take_last_checkpoint(self) -> Generator[News]:
         """Save what a failure has left."""
         self._mode.wait_for(self._mode.first_server.take_last_checkpoint.submit())
         yield from self._collect_news()
 
-    def _collect_last_news(self) -> Generator[News, None, None]:
+    def _collect_last_news(self) -> Generator[News]:
         """Collect records until the servers have settled: they may exchange a little longer than workers."""
         deadline = time.monotonic() + self._faults.timeout_s
         while True:
@@ -180,7 +180,7 @@ class Driver:
                 return
             time.sleep(POLL_S)
 
-    def _collect_news(self) -> Generator[News, None, None]:
+    def _collect_news(self) -> Generator[News]:
         """Yield what the servers have recorded; the rows before a checkpoint come with it."""
         while True:
             report = self._mode.fetch_report(self._checkpointed_update)
@@ -332,7 +332,7 @@ class Driver:
             return Stop(Cause.FAILURE, problem)
         return stop if stop.cause is Cause.DIVERGENCE else stop._replace(reason=f"{stop.reason}; {problem}")
 
-    def _evaluate_rest(self, stop: Stop) -> Generator[News, None, None]:
+    def _evaluate_rest(self, stop: Stop) -> Generator[News]:
         """Evaluate the snapshots that are left. After a failure an actor's device may be stuck, so each has a deadline.
 
         Raises:

@@ -105,7 +105,7 @@ def foresee_needs(config: DictConfig) -> Needs | None:
     """
     try:
         launcher: Any = OmegaConf.to_container(config.launcher, resolve=True)
-    except (OmegaConfBaseException, RecursionError, ValueError):  # the checks say what is wrong
+    except OmegaConfBaseException, RecursionError, ValueError:  # the checks say what is wrong
         return None
     if launcher.get("name") != "ray" or launcher.get("address") is not None:
         return None

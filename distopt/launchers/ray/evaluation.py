@@ -100,13 +100,11 @@ class Evaluation:
             while self.evaluated_snapshots < snapshots and not interrupted():
                 self._deal_jobs([worker], snapshots)
                 new_rows += self._complete_job(interrupted)
-        except (Lost, Stopped):
+        except Lost, Stopped:
             self._mode.ping_servers()
         return new_rows
 
-    def finish(
-        self, workers: Sequence[EvaluatorApi], use_gpus: bool, has_finished: bool
-    ) -> Generator[News, None, None]:
+    def finish(self, workers: Sequence[EvaluatorApi], use_gpus: bool, has_finished: bool) -> Generator[News]:
         """Take the last snapshot, and evaluate all that are left, on several actors at once. Rows come in order.
 
         If training `has_finished` with a curve on a part of the validation set, the last is repeated on all of it.
@@ -121,9 +119,7 @@ class Evaluation:
             self.evaluated_snapshots -= 1
             yield from self._evaluate_remaining(actors, snapshots, is_last=True)
 
-    def _evaluate_remaining(
-        self, actors: Evaluators, snapshots: int, is_last: bool = False
-    ) -> Generator[News, None, None]:
+    def _evaluate_remaining(self, actors: Evaluators, snapshots: int, is_last: bool = False) -> Generator[News]:
         while self.evaluated_snapshots < snapshots:
             self._deal_jobs(actors.choose(snapshots - self.evaluated_snapshots), snapshots, is_last)
             job = self._jobs[self.evaluated_snapshots]

@@ -20,7 +20,7 @@ import inspect
 import os
 import time
 from collections.abc import Callable, Coroutine, Iterable, Sequence
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, NamedTuple, ParamSpec, Self, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, Self, overload
 
 from distopt.launchers.ray.stalls import Stall
 from distopt.launchers.ray.transport import sockets
@@ -29,13 +29,10 @@ from distopt.launchers.ray.transport.link import Cargo, Link, Reference, Request
 if TYPE_CHECKING:
     from distopt.launchers.ray.transport.stream import Port, StreamServer
 
-Arguments = ParamSpec("Arguments")
-Result = TypeVar("Result")
-Part = TypeVar("Part")
 SERVED_CALL = "served_call"  # the attribute in which `serves` notes a call's name
 
 
-class Stored(Generic[Result]):
+class Stored[Result]:
     """A value in Ray's object store. Records that hold it stay small, and the actors of a node share its arrays."""
 
     def __init__(self, value: Result) -> None:
@@ -50,7 +47,7 @@ class Stored(Generic[Result]):
         return ray.get(self._reference)
 
 
-class Pending(Generic[Result]):
+class Pending[Result]:
     """A call that was sent over Ray, and whose result may not have arrived."""
 
     def __init__(self, link: Link, request: Request) -> None:
@@ -90,7 +87,7 @@ def wait_for_all(calls: Iterable[Pending[Any]], wait_s: float) -> bool:
     return not (references and ray.wait(references, num_returns=len(references), timeout=wait_s)[1])
 
 
-class BoundCall(Generic[Arguments, Result]):
+class BoundCall[**Arguments, Result]:
     """A remote call of one actor."""
 
     def __init__(self, link: Link, name: str, signature: inspect.Signature, cargo: Cargo) -> None:
@@ -120,7 +117,7 @@ class BoundCall(Generic[Arguments, Result]):
         return Request(self._name, bound.args[1:], self._cargo)
 
 
-class remote_call(Generic[Arguments, Result]):
+class remote_call[**Arguments, Result]:
     """Declares a remote call, as a decorator of a method without a body in a subclass of `Handle`."""
 
     cargo = Cargo.NONE
@@ -139,31 +136,31 @@ class remote_call(Generic[Arguments, Result]):
         return self if handle is None else BoundCall(handle.link, self.name, self._signature, self.cargo)
 
 
-class message_call(remote_call[Arguments, Result]):
+class message_call[**Arguments, Result](remote_call[Arguments, Result]):
     """Declares a remote call that may carry the messages of a round."""
 
     cargo = Cargo.MESSAGES
 
 
-class state_call(remote_call[Arguments, Result]):
+class state_call[**Arguments, Result](remote_call[Arguments, Result]):
     """Declares a remote call that carries states, checkpoints, snapshots or centers."""
 
     cargo = Cargo.STATES
 
 
-class serves(Generic[Arguments, Result]):
+class serves[**Arguments, Result]:
     """Marks the method that implements a remote call. A coroutine may wait while the actor serves other calls."""
 
     def __init__(self, call: remote_call[Arguments, Result]) -> None:
         self._name = call.name
 
     @overload
-    def __call__(
+    def __call__[Part](
         self, method: Callable[Concatenate[Part, Arguments], Coroutine[Any, Any, Result]]
     ) -> Callable[Concatenate[Part, Arguments], Coroutine[Any, Any, Result]]: ...
 
     @overload
-    def __call__(
+    def __call__[Part](
         self, method: Callable[Concatenate[Part, Arguments], Result]
     ) -> Callable[Concatenate[Part, Arguments], Result]: ...
 

@@ -3,11 +3,9 @@
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 FACTOR = 10  # by which a task may exceed its usual time; `launcher.timeout` stands in for that of the first one
-
-Result = TypeVar("Result")
 
 
 class Stall(NamedTuple):
@@ -55,7 +53,7 @@ class StallTimer:
         finally:
             self._began = None
 
-    def wait_untimed(self, wait: Callable[[], Result]) -> Result:
+    def wait_untimed[Result](self, wait: Callable[[], Result]) -> Result:
         """Wait for other processes within a task, which does not count as its time."""
         assert self._began is not None, "a task is under way"
         spent_s = time.monotonic() - self._began

@@ -19,7 +19,7 @@ from distopt.datasets.copies import localize_samples
 from distopt.launchers.ray.control.client import Client, ClientParts
 from distopt.launchers.ray.memory import count_device_bytes
 from distopt.launchers.ray.protocol import DeviceReport, EvaluatorApi, ServerApi, Snapshot, WorkerApi, WorkerSetup
-from distopt.launchers.ray.remote import Location, Result, Service, serves
+from distopt.launchers.ray.remote import Location, Service, serves
 from distopt.launchers.ray.team.members import Leader, make_team
 from distopt.launchers.ray.transport.channel import Endpoint
 from distopt.launchers.ray.transport.link import Actor, Link, start_thread
@@ -230,7 +230,7 @@ class WorkerService(EvaluatorService):
         """Give the server the snapshots that only this actor has."""
         await asyncio.to_thread(self._loop.client.upload_last_snapshots)
 
-    async def _call_in_threads(self, task: Callable[[int], Result]) -> list[Result]:
+    async def _call_in_threads[Result](self, task: Callable[[int], Result]) -> list[Result]:
         """Call a function for every hosted worker, each in a thread of its own."""
         futures = [self._threads.submit(task, worker) for worker in self._setup.workers]
         return await asyncio.gather(*map(asyncio.wrap_future, futures))

@@ -35,7 +35,7 @@ class JobProcess:
         try:
             self._connection.send_bytes(job.encode())
             return self._connection.recv_bytes() == DONE
-        except (EOFError, OSError):
+        except EOFError, OSError:
             return False
         except BaseException:  # such as Ctrl-C, after which the job's folder is removed
             self._process.kill()
@@ -70,5 +70,5 @@ def serve() -> None:
 def _receive_job(connection: Connection, timeout: float | None) -> str | None:
     try:
         return connection.recv_bytes().decode() if connection.poll(timeout) else None
-    except (EOFError, OSError):
+    except EOFError, OSError:
         return None

@@ -142,7 +142,7 @@ def build(settings: Mapping[str, Any]) -> Compressor:
         make: Callable[..., Compressor] = getattr(
             importlib.import_module(f"distopt.optimizers.compression.{name}"), name
         )
-    except (ModuleNotFoundError, AttributeError):
+    except ModuleNotFoundError, AttributeError:
         raise ValueError(f"name={name}: no such method; see `distopt list compression`") from None
     try:
         inspect.signature(make).bind(**arguments)

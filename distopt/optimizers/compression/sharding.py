@@ -35,6 +35,6 @@ def encode_by_shard(method: Compressor, shards: int) -> Compressor:
 
     def decode(code: ShardCodes, like: Params) -> Params:
         like_parts = cut_all(jax.tree.map(jnp.zeros_like, like))
-        return join_leaves([*map(method.decode, code.by_rank, like_parts)], like, jnp.concatenate)
+        return join_leaves([*map(method.decode, code.by_rank, like_parts, strict=True)], like, jnp.concatenate)
 
     return method._replace(encode=encode, decode=decode)

@@ -48,8 +48,8 @@ def timeline_figure(configurations: Sequence[Configuration]) -> Figure | None:
         return None
     most = min(WORKERS, max(2, ROWS // len(shown)))
     found = [lines(c.runs[0].commits, most, in_rounds=c.runs[0].in_rounds) for c in shown]
-    end = max(np.median([each.compute[: WINDOWS + 1, 0].max() for each in rows.values()]) for rows in found)
-    end = float(end) or max(float(c.runs[0].commits["time_s"].max()) for c in shown)
+    typical = max(np.median([each.compute[: WINDOWS + 1, 0].max() for each in rows.values()]) for rows in found)
+    end = float(typical) or max(float(c.runs[0].commits["time_s"].max()) for c in shown)
     absences = [
         list_absences(c.runs[0].events, c.runs[0].commits, rows, most) for c, rows in zip(shown, found, strict=True)
     ]

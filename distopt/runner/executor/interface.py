@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 from contextvars import ContextVar, copy_context
 from functools import lru_cache
 from queue import Empty, SimpleQueue
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from rich.console import Console
 
@@ -24,7 +24,6 @@ from distopt.runner.resources import Resources
 from distopt.system import gpus
 from distopt.training.plan.loading import reusing
 
-T = TypeVar("T")
 GROW_S = 2.0  # between two looks for nodes that have joined
 AHEAD = 2  # calls of `map` under way for each process, so that none waits while the driver chooses a trial
 
@@ -124,7 +123,7 @@ class Executor(ExitStack):
         if pressed:
             raise KeyboardInterrupt
 
-    def map(self, function: Callable[..., T], arguments: Sequence[tuple[Any, ...]]) -> list[T]:
+    def map[T](self, function: Callable[..., T], arguments: Sequence[tuple[Any, ...]]) -> list[T]:
         """Return `function(*each, console)` for all arguments, in order. Searches within it use this executor.
 
         The calls are threads of this process. Only one runs at a time, until it waits for its runs.
@@ -146,7 +145,7 @@ class Executor(ExitStack):
             current.reset(token)
             self.concurrent = False
 
-    def _in_threads(self, function: Callable[..., T], arguments: Sequence[tuple[Any, ...]]) -> list[T]:
+    def _in_threads[T](self, function: Callable[..., T], arguments: Sequence[tuple[Any, ...]]) -> list[T]:
         def call(*given: Any) -> T:
             with self._turn:
                 if self.stopped:

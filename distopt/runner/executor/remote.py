@@ -71,7 +71,7 @@ class Actor:
             try:
                 with self._turn:
                     order = self._orders.of(jobs)
-                    places = [*map(stack.enter_context, map(Destination, jobs, order.configs))]
+                    places = [*map(stack.enter_context, map(Destination, jobs, order.configs, strict=True))]
             except DistoptError as error:
                 return Made([explain_failure(error)] * len(jobs))
             configs, originals = self._supply(order)

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import islice
-from typing import Any, Literal, NamedTuple, TypeVar
+from typing import Any, Literal, NamedTuple
 
 import numpy as np
 
@@ -27,10 +27,9 @@ LONG = 8  # the window from which an asynchronous method needs about the same up
 COMMITS, ROUNDS = 1500, 4  # that are simulated, of the latter at least; later updates keep their pace
 Accuracy = Literal["exact", "approximate", "unknown"]
 Build = Callable[[Mapping[str, Any]], Experiment]
-T = TypeVar("T")
 
 
-def pick_fastest(options: Sequence[T], seconds: Callable[[T], float]) -> T:
+def pick_fastest[T](options: Sequence[T], seconds: Callable[[T], float]) -> T:
     """Return the first of the options that are about as fast as the fastest."""
     least = min(map(seconds, options))
     return next(option for option in options if seconds(option) <= EQUAL * least)

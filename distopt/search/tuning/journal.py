@@ -39,7 +39,7 @@ def journal(folder: Path) -> BaseStorage:
         raise
     except OSError as error:
         raise ResultsError(unwritten(error)) from None
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise ResultsError(f"{path}: is no journal of a tuning; move it away, or choose another output") from None
 
 

@@ -1,15 +1,12 @@
 """Trials stop once the target has held, so a search may choose a setting that explodes later. It is then repeated."""
 
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from distopt.analysis.goal import Goal, Score
 from distopt.runner.progress import current_progress
 
-T = TypeVar("T")
 
-
-def repeat_if_exploded(label: str, whole_runs: Sequence[Score], goal: Goal, search: Callable[[Goal], T]) -> T | None:
+def repeat_if_exploded[T](label: str, whole_runs: Sequence[Score], goal: Goal, search: Callable[[Goal], T]) -> T | None:
     """Search for a `lasting` goal if the chosen setting explodes in a run for the whole budget; else return None."""
     exploded = sum(score.has_exploded for score in whole_runs)
     if goal.target is None or not exploded:

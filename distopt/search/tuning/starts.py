@@ -73,7 +73,7 @@ def build_domain(contender: Contender) -> Domain:
     """Return a contender's domain."""
     variants = (contender, *contender.variants)
     defaults = [_read_defaults(variant) for variant in variants]
-    starts = list(map(_lengthen_window, variants, defaults))
+    starts = list(map(_lengthen_window, variants, defaults, strict=True))
     pilot = _choose_pilot(contender, starts[0])
     spaces = {variant.inner.get("local"): widen_windows(variant) for variant in variants}
     special = frozenset(pair for relation in contender.includes for pair in relation.set.items())

@@ -98,7 +98,7 @@ def _imports(source: bytes, package: tuple[str, ...]) -> set[tuple[str, ...]]:
     found: set[tuple[str, ...]] = set()
     try:
         tree = ast.parse(source)
-    except (SyntaxError, ValueError):  # importing it tells where
+    except SyntaxError, ValueError:  # importing it tells where
         return found
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):

@@ -94,7 +94,7 @@ def _downloaded(name: str, revision: str | None, file: str) -> Path | None:
         raise ConfigError(f"{given}: is gated; accept its terms on the hub, and run `hf auth login`") from None
     except errors.RevisionNotFoundError:
         raise ConfigError(f"model.revision={revision}: {name} has no such branch, tag or commit") from None
-    except (errors.RepositoryNotFoundError, errors.HFValidationError):
+    except errors.RepositoryNotFoundError, errors.HFValidationError:
         raise ConfigError(f"{given}: no such model; write OWNER/NAME, run `hf auth login`, {local}") from None
     except Exception as error:  # the hub's HTTP client has errors of its own
         if isinstance(error, OSError) and error.errno and error.filename:

@@ -46,5 +46,5 @@ def _left(folder: Path, files: _Files) -> int | None:
         limit, used = (folder / files.limit).read_text().strip(), int((folder / files.used).read_text())
         stat = dict(line.split() for line in (folder / "memory.stat").read_text().splitlines())
         return None if limit == "max" else int(limit) - used + sum(int(stat.get(name, 0)) for name in files.cache)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None

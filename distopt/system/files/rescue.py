@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar
 
 from distopt.errors import UnwritableError
 from distopt.system.files import scratch
@@ -15,14 +14,13 @@ from distopt.system.files.folders import count_free_bytes
 
 PATIENCE_S = 10.0  # Slurm kills a job 30 seconds after its SIGTERM
 PAUSE_S = 0.5
-T = TypeVar("T")
 
 
 _outputs: set[Path] = set()  # that were writable when a sweep or search of this process began
 _gave_up_at = -math.inf
 
 
-def retry_write(write: Callable[[], T]) -> T:
+def retry_write[T](write: Callable[[], T]) -> T:
     """Call a function until it raises no OSError, for at most `PATIENCE_S`, as while a file server restarts.
 
     Writes that follow a lasting failure do not wait again, so that many of them take no longer than one.
@@ -54,7 +52,7 @@ def open_output(folder: Path | str) -> None:
         _outputs.add(Path(folder).resolve())
 
 
-def retry_in_output(folder: Path, write: Callable[[], T]) -> T:
+def retry_in_output[T](folder: Path, write: Callable[[], T]) -> T:
     """Retry a write within a folder of `open_output`. Any other may be read-only for good, and gets one attempt."""
     place = folder.resolve()
     return write() if _outputs.isdisjoint([place, *place.parents]) else retry_write(write)

@@ -74,7 +74,7 @@ def _load_result(key: str) -> str:
     """Return a cached result; the empty string if it is missing or half written."""
     try:
         checksum, result = (cache(CACHE) / key).read_text().split(" ", 1)
-    except (OSError, RuntimeError, ValueError):
+    except OSError, RuntimeError, ValueError:
         return ""
     return result if checksum == _checksum(result) else ""
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from enum import IntEnum
 from typing import Any, NamedTuple
 
-from jax.extend.core import ClosedJaxpr, Jaxpr, JaxprEqn, Literal
+from jax.extend.core import Jaxpr, JaxprEqn, Literal
 
 from distopt.tasks.layers.views import Axes, Shape, View, transform_view
 from distopt.tasks.scans import count_scan_operands
@@ -59,9 +59,8 @@ class Recorder:
         self.feeding: set[str] = set()
         self._shapes, self._sparse = shapes, sparse
 
-    def follow_jaxpr(self, function: Jaxpr | ClosedJaxpr, arguments: Sequence[Value]) -> list[Value]:
+    def follow_jaxpr(self, jaxpr: Jaxpr, arguments: Sequence[Value]) -> list[Value]:
         """Record the uses in a function, and return its results."""
-        jaxpr = function.jaxpr if isinstance(function, ClosedJaxpr) else function
         values = dict(zip(jaxpr.invars, arguments, strict=True))
 
         def read(variable: Any) -> Value:
@@ -80,7 +79,7 @@ class Recorder:
             branches = [self.follow_jaxpr(branch, operands[1:]) for branch in settings["branches"]]
             return [_merge_values(results) for results in zip(*branches, strict=True)]
         for function in (settings.get(key) for key in ("jaxpr", "call_jaxpr", "fun_jaxpr")):
-            if function is not None and operation != "reduce" and _count_arguments(function) == len(operands):
+            if function is not None and operation != "reduce" and len(function.invars) == len(operands):
                 return self.follow_jaxpr(function, operands)
         if operation in ("dot_general", "conv_general_dilated") and any(each.views for each in operands):
             return [self._follow_product(equation, operands)]
@@ -205,10 +204,6 @@ def _merge_values(values: Iterable[Value]) -> Value:
             if name not in views or len(view.axes) > len(views[name].axes):
                 views[name] = view
     return Value(views)
-
-
-def _count_arguments(function: Jaxpr | ClosedJaxpr) -> int:
-    return len(function.in_avals if isinstance(function, ClosedJaxpr) else function.invars)
 
 
 def _get_shape(variable: Any) -> tuple[int, ...]:

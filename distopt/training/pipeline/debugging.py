@@ -26,7 +26,7 @@ class NotFinite(DistoptError):
 
 def is_eager(recipe: MethodRecipe) -> bool:
     """Return whether windows and updates run operation by operation, without compilation."""
-    return bool(recipe.is_debugged or jax.config.jax_disable_jit)  # type: ignore[attr-defined]
+    return bool(recipe.is_debugged or jax.config.jax_disable_jit)
 
 
 def is_on(recipe: MethodRecipe) -> bool:

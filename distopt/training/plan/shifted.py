@@ -46,7 +46,7 @@ def sum_shifts(x: jax.Array, kernel: jax.Array, params: Parameters) -> jax.Array
     def convolve_image(image: jax.Array) -> jax.Array:
         views = _shift_image(image, kernel.shape[:2], count_outputs(x, kernel, params), params)
         inputs = chain.from_iterable(jnp.split(view, kernel.shape[2], axis=-1) for view in views)
-        return reduce(jnp.add, map(jnp.multiply, inputs, kernel.reshape(-1, kernel.shape[-1])))
+        return reduce(jnp.add, map(jnp.multiply, inputs, kernel.reshape(-1, kernel.shape[-1]), strict=True))
 
     y: jax.Array = jax.lax.map(convolve_image, x)
     return y

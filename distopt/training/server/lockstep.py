@@ -48,7 +48,7 @@ class LockstepShards(Server):
             pulled = origins.pulled and [_cut_on_host(each, part) for each in origins.pulled]
             own_origins = origins._replace(pulled=pulled)
             folds.append(self._fold_shard(_cut_on_host(center, part), state, own_messages, *own_origins))
-        norm = np.linalg.norm([folded.norm for folded in folds], axis=0)
+        norm: Any = np.linalg.norm([folded.norm for folded in folds], axis=0)
         return Folded(self._join_updates([folded.update for folded in folds]), norm)
 
     def _join_updates(self, updates: list[Update]) -> Update:
@@ -69,7 +69,7 @@ class LockstepShards(Server):
     @property
     def result(self) -> Params | Evaluated:
         """Return what is evaluated and kept, as a copy, because the states get donated."""
-        parts = [*map(self.optimizer.evaluated, self._cut_center(), self.state)]
+        parts = [*map(self.optimizer.evaluated, self._cut_center(), self.state, strict=True)]
         return self._join_center(jax.tree.map(np.array, parts))
 
 

@@ -175,14 +175,14 @@ def request_cpu_devices(config: Mapping[str, Any]) -> None:
     """Ask JAX for as many parts of the CPU as a run has devices; it no longer hears that once it has computed."""
     gpus.allocate_on_demand()
     with suppress(RuntimeError):
-        if count_needed_devices(config) > max(1, jax.config.jax_num_cpu_devices):  # type: ignore[attr-defined]
+        if count_needed_devices(config) > max(1, jax.config.jax_num_cpu_devices):
             jax.config.update("jax_num_cpu_devices", count_needed_devices(config))
 
 
 @contextmanager
 def use_matmul_precision(request: DeviceRequest) -> Iterator[None]:
     """Let all threads of this process use `matmul_precision`, if it is set; JAX's own context holds for one thread."""
-    before = jax.config.jax_default_matmul_precision  # type: ignore[attr-defined]
+    before = jax.config.jax_default_matmul_precision
     jax.config.update("jax_default_matmul_precision", request.matmul_precision or before)
     try:
         yield

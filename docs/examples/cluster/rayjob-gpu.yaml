@@ -9,7 +9,7 @@ spec:
     launcher.gpus_per_actor=1 launcher.address=auto output=/results
   shutdownAfterJobFinishes: true
   rayClusterSpec:
-    rayVersion: 2.60.0 # that of the image
+    rayVersion: 2.61.0 # that of the image
     authOptions: {mode: token}
     headGroupSpec:
       rayStartParams: {}

@@ -7,7 +7,7 @@ spec:
   entrypoint: distopt run workers=16 launcher.address=auto output=/results
   shutdownAfterJobFinishes: true
   rayClusterSpec:
-    rayVersion: 2.60.0 # that of the image
+    rayVersion: 2.61.0 # that of the image
     authOptions: {mode: token}
     headGroupSpec:
       rayStartParams: {}

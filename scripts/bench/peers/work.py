@@ -59,7 +59,7 @@ class Result(NamedTuple):
 def write_data(folder: Path) -> None:
     """Write `MODEL.npz` for every model, and the GPT's blocks once more as `gpt.txt`."""
     rng, count = np.random.default_rng(0), TRAIN + VALIDATION
-    pairs = {}
+    pairs: dict[str, tuple[np.ndarray, np.ndarray]] = {}
     for model, shape in INPUTS.items():
         labels, centers = rng.integers(CLASSES, size=count), rng.standard_normal((CLASSES, *shape), np.float32)
         pairs[model] = rng.standard_normal((count, *shape), np.float32) + 0.2 * centers[labels], labels

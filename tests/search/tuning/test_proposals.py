@@ -94,7 +94,7 @@ def test_the_bracket_goes_on_below_rates_that_all_diverge():
 @pytest.mark.slow
 def test_a_step_there_and_back_costs_no_trial():
     tried = sorted(rates(search(f"optimizer=agn {WINDOW}=2", lambda s: 1 + abs(log2(float(s[RATE]) / 1.3e-5)), 40)))
-    assert min(map(float.__truediv__, tried[1:], tried)) > 1.01
+    assert min(map(float.__truediv__, tried[1:], tried, strict=False)) > 1.01
 
 
 def test_each_number_is_tried_on_both_sides_of_its_best_value():

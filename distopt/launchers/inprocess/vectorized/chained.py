@@ -84,7 +84,7 @@ class Chained(Batched):
             yield from super()._apply()
         return rows
 
-    def _close_windows(self, turn: Turn) -> Generator[News, None, None]:
+    def _close_windows(self, turn: Turn) -> Generator[News]:
         """Compute the windows of an update, and leave their commits to `Pool.serve`."""
         if self._shape.is_masked:
             self._pool.chain([turn._replace(keeps_result=False)], self._itineraries, applies=False)

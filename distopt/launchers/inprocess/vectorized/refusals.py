@@ -24,7 +24,7 @@ def take_guarded(
     turns: list[Turn],
     itineraries: Sequence[Itinerary],
     take: TakeTurns,
-    compute_windows: Callable[[Turn], Generator[News, None, None]] | None = None,
+    compute_windows: Callable[[Turn], Generator[News]] | None = None,
 ) -> Generator[News, None, TurnColumns]:
     """Take some turns of a run, and leave out the commits that are not finite.
 

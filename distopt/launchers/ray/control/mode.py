@@ -15,7 +15,7 @@ from distopt.launchers.ray.protocol import (
     ServerSetup,
     WorkerApi,
 )
-from distopt.launchers.ray.remote import Pending, Result
+from distopt.launchers.ray.remote import Pending
 from distopt.launchers.ray.transport.link import Lost
 from distopt.records import Row
 from distopt.rules import Params
@@ -83,7 +83,7 @@ class Mode:
         for server in self.servers:
             server.ping()
 
-    def wait_for(self, call: Pending[Result]) -> Result:
+    def wait_for[Result](self, call: Pending[Result]) -> Result:
         """Return the result of a call that waits for a transfer, however long that takes while all servers answer."""
         return wait_while_alive(call, self.servers, self.experiment.spec.execution.faults.timeout_s)
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from distopt.errors import DistoptError
 from distopt.launchers.ray.hosts.liveness import PING_S
-from distopt.launchers.ray.remote import ActorApi, Location, Pending, Result, wait_for_all
+from distopt.launchers.ray.remote import ActorApi, Location, Pending, wait_for_all
 from distopt.launchers.ray.transport.link import POLL_S, Lost, Reference, describe_failure
 from distopt.records import Interrupted
 
@@ -28,7 +28,7 @@ class StartupWaiter:
         self._timeout_s = timeout_s
         self._interrupted = interrupted
 
-    def gather(
+    def gather[Result](
         self, calls: Iterable[Pending[Result]], purpose: str = STARTING, busy: Sequence[ActorApi] = ()
     ) -> list[Result]:
         """Return the results of some calls; see `resolve`."""
@@ -69,7 +69,7 @@ class StartupWaiter:
                 )
 
 
-def wait_while_alive(
+def wait_while_alive[Result](
     call: Pending[Result],
     actors: Sequence[ActorApi],
     timeout_s: float,

@@ -113,7 +113,7 @@ def _start_patiently(ray: Any, options: dict[str, Any], pause: Callable[[], None
         try:
             _start(ray, options, daemons)
             return
-        except (CancelledError, KeyboardInterrupt):
+        except CancelledError, KeyboardInterrupt:
             daemons.kill()
             ray.shutdown()
             _remove_sessions(folder, _list_own_sessions(folder) - earlier_sessions)

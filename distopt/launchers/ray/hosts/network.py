@@ -24,7 +24,7 @@ import numpy as np
 from distopt.errors import DistoptError
 from distopt.launchers.ray.hosts import local_cluster, nodes
 from distopt.launchers.ray.hosts.host import Host, ServiceFactory
-from distopt.launchers.ray.remote import ActorApi, Pending, Result, Service, Stored, remote_call, serves
+from distopt.launchers.ray.remote import ActorApi, Pending, Service, Stored, remote_call, serves
 from distopt.launchers.ray.transport.collective import AXIS, Group, place
 from distopt.launchers.ray.transport.link import Link, describe_failure
 from distopt.runs.provenance import cores
@@ -173,7 +173,7 @@ def _measured(ray: Any, members: list[MemberApi], host: str) -> dict[str, list[t
     return found
 
 
-def _answers(ray: Any, calls: list[Pending[Result]]) -> list[Result]:
+def _answers[Result](ray: Any, calls: list[Pending[Result]]) -> list[Result]:
     """Return what processes answer; raises DistoptError if one does not."""
     from ray.exceptions import GetTimeoutError, RayError
 

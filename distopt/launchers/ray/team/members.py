@@ -129,7 +129,7 @@ class Leader(Member):
         shards_by_rank = [[*map(spanning.read_shards, arrays)]]
         shards_by_rank += [self.mailbox.receive(SHARDS, rank) for rank in self._followers]
         shards_by_array = zip(*shards_by_rank, strict=True)
-        return jax.tree.unflatten(structure, map(spanning.join_shards, shards_by_array, arrays))
+        return jax.tree.unflatten(structure, map(spanning.join_shards, shards_by_array, arrays, strict=True))
 
     def end(self, error: Exception) -> None:
         """Tell the followers, whichever message they wait for."""

@@ -69,7 +69,7 @@ def cut_tree(tree: Any, shardings: Any, process: int) -> list[Shards]:
 def place_tree(shards: Sequence[Shards], like: Any, shardings: Any) -> Any:
     """Return the tree of which every process has what `cut_tree` returned for it."""
     shapes, structure = jax.tree.flatten(like)
-    return jax.tree.unflatten(structure, map(place_shards, shards, shapes, jax.tree.leaves(shardings)))
+    return jax.tree.unflatten(structure, map(place_shards, shards, shapes, jax.tree.leaves(shardings), strict=True))
 
 
 def read_shards(array: jax.Array) -> Shards:

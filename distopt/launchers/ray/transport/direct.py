@@ -163,7 +163,7 @@ class Caller:
             raise Broken
         try:
             answer = connection.recv()
-        except (OSError, EOFError):
+        except OSError, EOFError:
             raise Broken from None
         self._idle.append(connection)
         return read_answer(answer)

@@ -12,7 +12,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from enum import Enum, auto
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, Self, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, Self
 
 from distopt.errors import DistoptError
 from distopt.launchers.ray.transport import sockets
@@ -28,8 +28,7 @@ FIRST_WAIT_S = 0.05  # before a retry; it doubles with each attempt
 LONGEST_WAIT_S = 2.0
 POLL_S = 0.2
 
-Result = TypeVar("Result")
-Reference: TypeAlias = Any  # a `ray.ObjectRef`
+type Reference = Any  # a `ray.ObjectRef`
 
 
 class RayMethod(Protocol):
@@ -234,7 +233,7 @@ class DriverLink(Link):
         return ray.get(reference, timeout=self._timeout_s)
 
 
-def start_thread(task: Callable[[], Result]) -> Future[Result]:
+def start_thread[Result](task: Callable[[], Result]) -> Future[Result]:
     """Begin a task in a thread of its own: in a pool, a call could wait for one that waits for it."""
     executor = ThreadPoolExecutor(1)
     future = executor.submit(task)

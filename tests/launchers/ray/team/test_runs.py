@@ -63,7 +63,9 @@ def as_on_gpus(monkeypatch):
 )
 def test_a_team_trains_and_evaluates_as_one_process_does(tmp_path, as_on_gpus, settings):
     (tmp_path / "nets.py").write_text(MODELS)
-    overrides = f"{SHARDED} workers=1 steps=18 budget=per_worker {settings}".replace("nets.py", str(tmp_path / "nets.py"))
+    overrides = f"{SHARDED} workers=1 steps=18 budget=per_worker {settings}".replace(
+        "nets.py", str(tmp_path / "nets.py")
+    )
     run = distopt.run(merge(overrides, TEAM, f"checkpoint.every=2 output={tmp_path}"))
     assert run.status == "done", run.info["reason"]
     assert_equals_simulation(run, overrides)

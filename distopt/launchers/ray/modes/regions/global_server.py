@@ -16,7 +16,7 @@ import numpy as np
 from distopt.launchers.ray.control.backend import Arrays, Backend, Numbers, ServerParts
 from distopt.launchers.ray.modes.regions.protocol import GlobalServerApi, RegionApi, name_region_server
 from distopt.launchers.ray.protocol import JournalPosition, ServerSetup
-from distopt.launchers.ray.remote import Result, serves
+from distopt.launchers.ray.remote import serves
 from distopt.launchers.ray.transport.link import Actor, Link
 from distopt.launchers.ray.transport.shared_memory import make_zeros
 from distopt.records import FINISHED, Checkpoint, Event, Row
@@ -213,11 +213,11 @@ class GlobalServer(Backend):
     def restart_workers(self) -> None:
         """Do nothing: workers ask their regions."""
 
-    async def _call_regions(self, call: Callable[[RegionApi], Awaitable[Result]]) -> list[Result]:
+    async def _call_regions[Result](self, call: Callable[[RegionApi], Awaitable[Result]]) -> list[Result]:
         calls = [self._await_region(index, call(region)) for index, region in enumerate(self._regions)]
         return await asyncio.gather(*calls)
 
-    async def _await_region(self, region: int, call: Awaitable[Result]) -> Result:
+    async def _await_region[Result](self, region: int, call: Awaitable[Result]) -> Result:
         """Return the result of a call of a region's server; raises ConnectionError if that is gone."""
         from ray.exceptions import RayActorError
 

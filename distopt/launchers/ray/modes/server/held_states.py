@@ -84,7 +84,7 @@ class StateHolders:
         sequence = self._server.applied[worker]
         try:
             state = await self._holders[worker].read_state.call_async(worker, sequence)
-        except (RayActorError, TimeoutError):
+        except RayActorError, TimeoutError:
             if self._ending.has_ended:
                 return
             await asyncio.Event().wait()  # until the driver notices the loss, which cancels the checkpoint

@@ -3,28 +3,38 @@
 import shutil
 import subprocess
 import time
+import tomllib
 from pathlib import Path
 
 import pytest
 
-from scripts.check_python import find_problem
-
 ROOT = Path(__file__).parents[2]
+FILES = ("Makefile", ".python-version", "pyproject.toml", "constraints.txt")
+VERSION = (ROOT / ".python-version").read_text().strip()
 #: a stand-in for an interpreter, which notes what it installs, and copies itself into an environment
-PYTHON = """#!/bin/sh
+PYTHON = f"""#!/bin/sh
 case "$*" in
-  -V) echo {version} ;;
-  *check_python.py) test {version} != old ;;
+  -V) if [ {{version}} = old ]; then echo Python 3.11.2; else echo Python {VERSION}.{{version}}; fi ;;
   *"venv --clear"*) rm -rf .venv; mkdir -p .venv/bin; cp "$0" .venv/bin/python; touch .venv/pyvenv.cfg ;;
-  "-c import pip") test {version} != without-pip ;;
-  *--editable*) echo {version} > installed; echo "$*" >> log ;;
+  "-c import pip") test {{version}} != without-pip ;;
+  *--editable*) echo {{version}} > installed; echo "$*" >> log ;;
 esac
 """
 
 
-@pytest.mark.parametrize(("minor", "suits"), [(10, False), (11, True), (14, True), (15, False)])
-def test_the_bounds_are_those_of_the_project(minor, suits):
-    assert (find_problem((3, minor), (ROOT / "pyproject.toml").read_text()) == "") == suits
+def test_the_package_requires_the_python_that_make_takes():
+    required = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["requires-python"]
+    assert required == f">={VERSION},<3.{int(VERSION.removeprefix('3.')) + 1}"
+
+
+@pytest.mark.parametrize("python", ["./old", "./absent"])
+def test_another_python_is_refused_with_the_remedy(tmp_path, python):
+    write_python(tmp_path / "old", "old")
+    ended = make_in(tmp_path, "run", f"PYTHON={python}")
+    assert ended.returncode != 0
+    assert f"PYTHON={python} is missing, or is not Python {VERSION}, " in ended.stderr
+    assert f"uv python install {VERSION}" in ended.stderr
+    assert not (tmp_path / ".venv").exists()
 
 
 @pytest.mark.parametrize(
@@ -39,11 +49,11 @@ def test_the_bounds_are_those_of_the_project(minor, suits):
     ],
 )
 def test_an_environment_is_replaced_only_if_its_python_is_wrong(tmp_path, existing, default, named, used):
-    for name in ("Makefile", "pyproject.toml", "constraints.txt"):
+    for name in FILES:
         shutil.copy(ROOT / name, tmp_path)
     (tmp_path / ".venv" / "bin").mkdir(parents=True)
     (tmp_path / ".venv" / ".created-by-make").touch()
-    for name, version in {".venv/bin/python": existing, "python3": default, "named": named}.items():
+    for name, version in {".venv/bin/python": existing, f"python{VERSION}": default, "named": named}.items():
         (tmp_path / name).write_text(PYTHON.format(version=version))
         (tmp_path / name).chmod(0o755)
     command = [shutil.which("make"), ".venv/.ready", *(["PYTHON=./named"] if named else [])]
@@ -63,7 +73,7 @@ def test_a_run_installs_no_extra_and_again_only_for_another_python(tmp_path):
         )
         return [line.split()[-1] for line in (tmp_path / "log").read_text().splitlines()]
 
-    for name in ("Makefile", "pyproject.toml", "constraints.txt"):
+    for name in FILES:
         shutil.copy2(ROOT / name, tmp_path)
     for name in ("first", "second"):
         (tmp_path / name).write_text(PYTHON.format(version=name))
@@ -74,9 +84,9 @@ def test_a_run_installs_no_extra_and_again_only_for_another_python(tmp_path):
 
 
 def make_in(folder, *arguments):
-    for name in ("Makefile", "pyproject.toml", "constraints.txt"):
+    for name in FILES:
         shutil.copy2(ROOT / name, folder)
-    write_python(folder / "python3", "new")
+    write_python(folder / f"python{VERSION}", "new")
     command = [shutil.which("make"), *arguments]
     return subprocess.run(command, cwd=folder, env={"PATH": f"{folder}:/usr/bin:/bin"}, capture_output=True, text=True)
 
@@ -89,7 +99,7 @@ def write_python(path, version):
 
 @pytest.mark.parametrize(
     ("existing", "arguments", "is_used"),
-    [("other", [], True), ("without-pip", [], True), ("old", [], False), ("other", ["PYTHON=python3"], False)],
+    [("other", [], True), ("without-pip", [], True), ("old", [], False), ("other", [f"PYTHON=python{VERSION}"], False)],
 )
 def test_the_users_environment_is_neither_cleared_nor_pinned(tmp_path, existing, arguments, is_used):
     write_python(tmp_path / ".venv/bin/python", existing)

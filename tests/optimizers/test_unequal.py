@@ -169,7 +169,9 @@ def test_what_is_left_of_a_buffer_is_applied_as_nobodys() -> None:
 @pytest.mark.slow
 def test_scaffold_alone_is_local_training() -> None:
     alone = centers("scaffold", [0] * 8, workers=1, window=3, settings={"learning_rate": 1.0})
-    np.testing.assert_allclose(alone, centers("averaging", [0] * 8, workers=1, window=3), rtol=1e-5)
+    expected = centers("averaging", [0] * 8, workers=1, window=3)
+    rounding = np.spacing(np.float32(np.abs(expected).max()))  # which stays when a weight passes through zero
+    np.testing.assert_allclose(alone, expected, rtol=1e-5, atol=rounding)
 
 
 def test_the_variate_of_scaffold_is_that_of_the_paper_for_sgd() -> None:

@@ -31,10 +31,14 @@ Order = Sequence[tuple[int, int]]
 
 
 class InLockstep(Single):
-    """Replays shards that had one order, and compressed messages of their own."""
+    """Replays shards that had one order."""
+
+    def __init__(self, experiment: Experiment, replica: Replica, shards: int) -> None:
+        self._shards = shards
+        super().__init__(experiment, replica)
 
     def _make_server(self) -> Server:
-        return LockstepShards(self._experiment, self._replica.params)
+        return LockstepShards(self._experiment, self._replica.params, self._shards)
 
 
 class InParts(Single):

@@ -1,6 +1,6 @@
-"""The shards of a real run as one server, for a replay of compressed messages.
+"""The shards of a real run as one server, for a replay.
 
-One program for the whole center would fuse decoding and update otherwise than the shards did, and round differently.
+One program for the whole center would be fused and vectorized otherwise than the shards were, and round differently.
 """
 
 from collections.abc import Callable
@@ -23,10 +23,10 @@ from distopt.trees import owned
 class LockstepShards(Server):
     """Makes each update shard by shard. Its center is whole, and its state is the list of the shards' states."""
 
-    def __init__(self, experiment: Experiment, center: Params) -> None:
+    def __init__(self, experiment: Experiment, center: Params, shards: int) -> None:
         shard = view_from_shard(experiment)
         self._shapes = shapes(experiment)
-        self._parts = divide(center, experiment.spec.recipe.coded_shards)
+        self._parts = divide(center, shards)
         self._fold_shard = fold_program(shard)
         rules = shard.method.optimizer
         super().__init__(rules, center, experiment.workers, self._fold_shards, guarded=experiment.guarded)

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import numpy as np
 import pytest
 
 import distopt
@@ -25,14 +26,19 @@ SETTINGS = ["launcher=ray", "workers=3", "epochs=12", "evaluate.points=4", "opti
     ],
 )
 @pytest.mark.shared_actors
-def test_all_parts_of_a_snapshot_have_the_bits_of_one_server(settings: tuple[str, ...], tmp_path: Path) -> None:
+def test_shards_replay_exactly_and_agree_with_one_server(settings: tuple[str, ...], tmp_path: Path) -> None:
     run = distopt.run([*SETTINGS, *settings, f"output={tmp_path}"])
     assert run.status == "done"
     assert_complete(run.commits, workers=3)
     assert run.commits["steps"].sum() == run.info["local_steps"]
     assert len(run.info["placement"]["shards"]) == run.config["launcher"]["servers"] - 1
-    told = command("replay", str(run.folder), cwd=tmp_path)  # by a single server
-    assert told.returncode == 0, told.stdout + told.stderr
+    told = command("replay", str(run.folder), cwd=tmp_path)
+    assert told.stdout.startswith("identical"), told.stdout + told.stderr
+    run.commits.to_csv(tmp_path / "order.csv")  # which does not tell the servers
+    launcher = {"name": "replay", "trace": str(tmp_path / "order.csv")}
+    single = distopt.run({**run.config, "launcher": launcher, "name": "single"})
+    for name, weights in run.params.items():
+        np.testing.assert_allclose(single.params[name], weights, rtol=0, atol=1e-6)
 
 
 @pytest.mark.threads

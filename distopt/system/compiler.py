@@ -5,8 +5,6 @@ from typing import Any
 
 import jax
 
-FUSION_EMITTERS = "xla_cpu_use_fusion_emitters"  # the newer code generator, which is slower to compile
-
 
 @cache
 def has_flag(name: str) -> bool:
@@ -22,4 +20,4 @@ def choose_hasty_options() -> dict[str, Any] | None:
     """Return options for a check that runs a few times; on a CPU it then compiles several times as fast."""
     if jax.default_backend() != "cpu":
         return None
-    return {"xla_backend_optimization_level": 0} | ({FUSION_EMITTERS: False} if has_flag(FUSION_EMITTERS) else {})
+    return {"xla_backend_optimization_level": 0}

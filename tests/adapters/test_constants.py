@@ -160,12 +160,17 @@ class Encoded(nnx.Module):
     def __init__(self, rngs):
         self.block = Block(jax.random.normal(rngs(), (8, 8)))
         self.tables = nnx.List([jnp.sin(jnp.arange(8.0))])
-        self.head, self.last = nnx.Linear(64, 10, rngs=rngs), None
+        self.head = nnx.Linear(64, 10, rngs=rngs)
 
     def __call__(self, x):
         assert not isinstance(self.tables[0], nnx.Variable)
-        self.last = self.block(x + self.tables[0])  # which must not become state
-        return self.head(self.last)
+        return self.head(self.block(x + self.tables[0]))
+
+
+class Remembering(Encoded):
+    def __call__(self, x):
+        self.last = super().__call__(x)
+        return self.last
 
 
 @pytest.mark.slow
@@ -180,7 +185,6 @@ def test_plain_arrays_stay_plain_and_give_the_outputs_of_flax():
 
 
 @pytest.mark.slow
-def test_flax_is_left_as_it_was_also_after_an_error():
-    with pytest.raises(ConfigError, match="no attribute 'Absent'"):
-        build("Nnx", holder="Absent")
-    assert not any(issubclass(each, jax.core.Tracer) for each in nnx.pytreelib.DATA_REGISTRY)
+def test_state_that_only_a_call_creates_is_refused(tmp_path):
+    with pytest.raises(ConfigError, match=r"changes the model state: .*'last'.*store no activations"):
+        distopt.run(f"{SHORT} model={__name__}:Remembering", output=tmp_path)

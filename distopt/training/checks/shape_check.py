@@ -42,7 +42,8 @@ def check(experiment: Experiment) -> None:
             where = name_of(path)
             raise ConfigError(f"model={name}: its parameter {where} is {leaf.dtype}, which no step can change")
     if problem := difference(state, after):
-        raise ConfigError(f"model={name}: it changes the model state: {problem}")
+        remedy = "create all state with the model, in its final shape, and store no activations"
+        raise ConfigError(f"model={name}: it changes the model state: {problem}; {remedy}")
     expected = (size, *context, data.classes)
     if task.measure in LOSSES and getattr(outputs, "shape", None) != expected:
         raise ConfigError(f"model={name}: its outputs for a batch are {_told(outputs)}, the data need {expected}")

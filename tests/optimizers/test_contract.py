@@ -101,10 +101,12 @@ def test_it_says_what_it_commits(name: str) -> None:
 def runs(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> list[Run]:
     """An optimizer's runs with the seeds 0, 0 and 1: some four hundred samples per worker on the digits."""
     name, output = request.param, tmp_path_factory.mktemp(request.param)
-    overrides = ["launcher=sim", "model=logistic", "local=sgd", "local.learning_rate=0.3", f"output={output}"]
+    overrides = ["launcher=sim", "model=logistic", "local.learning_rate=0.3", f"output={output}"]
     overrides += [f"optimizer={name}", "workers=3", "epochs=1", "evaluate.points=1"]
     if name == "fednova":  # whose momentum is that of the inner optimizer
-        overrides += [f"local.momentum={TABLE[name]['momentum']}", "local.on_pull=reset"]
+        overrides += ["local=momentum", f"local.momentum={TABLE[name]['momentum']}", "local.on_pull=reset"]
+    else:
+        overrides += ["local=sgd"]
     settings = config.validate(config.compose(overrides))
     settings["optimizer"] = from_yaml(name) | TABLE[name] | {"window": 3}
     return [distopt.run(settings | {"seed": seed}) for seed in (0, 0, 1)]

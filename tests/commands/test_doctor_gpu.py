@@ -175,6 +175,7 @@ def test_only_references_are_kept_off_the_gpus_and_no_command_joins_a_cluster(tm
 @pytest.mark.slow
 def test_without_a_gpu_the_command_fails_and_writes_its_report(tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("JAX_PLATFORMS", "cpu")
+    monkeypatch.setattr(gpus, "has_gpu_build", lambda *_: False)  # PyTorch's build on PyPI has CUDA
     assert main(["doctor", "--gpu", "--output", str(tmp_path / "gpu.json")]) == 1
     assert capsys.readouterr().out.startswith("FAILED   GPUs                   JAX finds none: ")
     report = json.loads((tmp_path / "gpu.json").read_text())

@@ -17,6 +17,7 @@ PIP_INSTALL = $(shell if $(BIN)/python -c 'import pip' 2> /dev/null; then echo $
 INSTALL = $(PIP_INSTALL) --quiet $(if $(IS_USERS),,--constraint constraints.txt) --editable
 NEWEST := build/newest
 PEERS := build/peers
+PEERS_PYTHON := python3.12
 CUDA := build/cuda
 NVCC := nvidia-cuda-nvcc-cu12==12.9.86
 IS_SUPPORTED = $(1) -V 2> /dev/null | grep -qF 'Python $(PYTHON_VERSION).'
@@ -65,9 +66,9 @@ $(EXTRAS): $(READY)
 	$(INSTALL) '.[hf]'
 	@touch $@
 
-# Flower needs its own version of Ray.
+# Flower needs its own version of Ray, and pfl an older Python.
 $(PEERS)/.ready: scripts/bench/peers/requirements.txt
-	$(PYTHON) -m venv $(PEERS)
+	$(PEERS_PYTHON) -m venv $(PEERS)
 	$(PEERS)/bin/python -m pip install --quiet --requirement $<
 	touch $@
 

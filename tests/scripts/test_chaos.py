@@ -19,6 +19,7 @@ TASK = [
     "batch_size=128",
     "epochs=200",
     "evaluate.points=1",
+    "budget=per_worker",  # with which the others take over a lost worker's steps
 ]
 
 

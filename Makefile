@@ -145,7 +145,7 @@ images: $(READY)  ## every image of the manual, from the commands on its pages: 
 	rm -rf build/images
 	$(BIN)/python -m scripts.images
 
-speed: $(EXTRAS)  ## speed and memory, also beside other libraries if they can be installed; about an hour; resumable
+speed: $(EXTRAS)  ## speed and memory, also beside other libraries if they can be installed; about two hours; resumable
 	-$(MAKE) $(PEERS)/.ready
 	$(BIN)/python -m scripts.bench --publish
 

@@ -14,7 +14,7 @@ compile_for_gpu(lambda table, tokens, rows: table.at[tokens].add(rows), table, t
 
 
 def test_a_scatter_adds_atomically(tmp_path):
-    flags = f"{os.environ['XLA_FLAGS']} --xla_dump_to={tmp_path}"
+    flags = f"{os.environ['XLA_FLAGS']} --xla_dump_to={tmp_path} --xla_dump_emitter_re=ptx"
     subprocess.run([sys.executable, "-c", PROGRAM], env=os.environ | {"XLA_FLAGS": flags}, check=True)
     atomics = [line for file in tmp_path.glob("*.ptx") for line in file.read_text().splitlines() if "atom." in line]
     print(*atomics, sep="\n")

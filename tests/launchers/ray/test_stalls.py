@@ -144,6 +144,7 @@ def test_a_stalled_worker_is_warned_of_and_does_not_hold_up_a_stop(tmp_path, mon
     run = distopt.run(f"{TASK} optimizer=diloco launcher.on_stall=warn", output=tmp_path)
     assert any(each.startswith("worker 1 on host 127.0.0.1 is stalled: its window takes over") for each in warnings)
     assert run.commits["update"].max() == 2
+    warnings.clear()  # or the second run is interrupted too
     same_center(run, distopt.run(f"{TASK} optimizer=diloco stop.updates=2", output=tmp_path))
 
 

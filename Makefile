@@ -19,7 +19,7 @@ NEWEST := build/newest
 PEERS := build/peers
 PEERS_PYTHON := python3.12
 CUDA := build/cuda
-NVCC := nvidia-cuda-nvcc-cu12==12.9.86
+NVCC := nvidia-cuda-nvcc==13.5.37 nvidia-nvvm==13.5.37
 IS_SUPPORTED = $(1) -V 2> /dev/null | grep -qF 'Python $(PYTHON_VERSION).'
 REQUIRE_PYTHON = { $(call IS_SUPPORTED,$(PYTHON)) || { echo "PYTHON=$(PYTHON) is missing, or is not Python $(PYTHON_VERSION)," \
   "the newest for which Ray has a build. Install that, as with 'uv python install $(PYTHON_VERSION)', or name it with PYTHON=" >&2; false; }; }
@@ -76,7 +76,7 @@ $(PEERS)/.ready: scripts/bench/peers/requirements.txt
 $(CUDA)/.ready: $(RUNTIME)
 	rm -rf $(CUDA)
 	version=$$($(BIN)/python -c 'from importlib.metadata import version; print(version("jaxlib"))') \
-	  && $(PIP_INSTALL) --quiet --no-deps --target $(CUDA) jax-cuda12-plugin==$$version jax-cuda12-pjrt==$$version $(NVCC)
+	  && $(PIP_INSTALL) --quiet --no-deps --target $(CUDA) jax-cuda13-plugin==$$version jax-cuda13-pjrt==$$version $(NVCC)
 	touch $@
 
 help:  ## this list
@@ -95,7 +95,7 @@ test-all: $(EXTRAS)  ## every test; about three hours on two cores
 	$(BIN)/python -m pytest -n 2
 
 test-gpu-compile: $(READY) $(CUDA)/.ready  ## compile programs for an A100, which needs Linux and 600 MB of packages, but no GPU
-	PYTHONPATH="$(abspath $(CUDA))" XLA_FLAGS="--xla_gpu_cuda_data_dir='$(abspath $(CUDA))/nvidia/cuda_nvcc'" JAX_PLATFORMS=cpu \
+	PYTHONPATH="$(abspath $(CUDA))" XLA_FLAGS="--xla_gpu_cuda_data_dir='$(abspath $(CUDA))/nvidia/cu13'" JAX_PLATFORMS=cpu \
 	  JAX_ENABLE_COMPILATION_CACHE=false $(BIN)/python -m pytest -n 2 -rP tests/gpu/compile_*.py
 
 run-newest:  ## the main job with the newest release of every dependency

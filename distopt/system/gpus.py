@@ -30,7 +30,7 @@ QUERY_S = 120  # a first import from a network file system is slow
 Framework = Literal["JAX", "PyTorch"]
 JAX: Final = "JAX"
 TORCH: Final = "PyTorch"
-BUILDS = {JAX: "distopt[cuda12] or [cuda13]", TORCH: "its CUDA build"}
+BUILDS = {JAX: "distopt[cuda13]", TORCH: "its CUDA build"}
 PLUGINS = ("jax_cuda12_plugin", "jax_cuda13_plugin")
 
 _withheld: str | None = None  # JAX's platforms before `withhold`, empty for all; None: nothing is withheld

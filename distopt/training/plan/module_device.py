@@ -92,7 +92,7 @@ def warn_of_idle_gpu(config: Mapping[str, Any], task: Task) -> list[str]:
         return []
     return [
         "the converted module trains on the CPU, because this JAX has no CUDA support; set adapter.device=cuda to run "
-        "it eagerly on PyTorch's GPU, or install distopt[cuda12] or [cuda13]"
+        "it eagerly on PyTorch's GPU, or install distopt[cuda13]"
     ]
 
 

@@ -1,6 +1,6 @@
 # An image for every node of a Ray cluster, KubeRay's pods among them. From the top of the repository:
 #   docker build --file docs/examples/cluster/Dockerfile --tag registry.example.org/distopt .
-#   docker build --file docs/examples/cluster/Dockerfile --build-arg EXTRAS=cluster,cuda12 ...   for NVIDIA GPUs
+#   docker build --file docs/examples/cluster/Dockerfile --build-arg EXTRAS=cluster,cuda13 ...   for NVIDIA GPUs
 FROM python:3.14.8-slim-trixie
 
 # KubeRay asks with wget whether a pod is healthy; Debian keeps only the newest version of it

@@ -43,6 +43,8 @@ def main(args: argparse.Namespace) -> int:
     from distopt.training.worker import devices
 
     gpus.withhold()
+    if args.memory and gpus.list_visible():  # whose kernels need other activations than a CPU's
+        gpus.take()
     config = validate(recorded(args.overrides) or compose(args.overrides, args.config_dir))
     experiment = outline(config, args.samples, args.parameters)
     cluster = cluster_of(experiment)

@@ -1,14 +1,17 @@
 """The peak memory of a run: its arrays, plus activations, data and the runtimes of its processes."""
 
 import math
+from contextlib import suppress
 
 from distopt.datasets import Dataset
 from distopt.datasets.dataset import in_memory
+from distopt.errors import ConfigError
 from distopt.launchers.ray.hosts.layout import count_team
 from distopt.launchers.ray.memory import Memory, count_device_bytes, count_rule_bytes, count_snapshot_bytes, memory
 from distopt.launchers.ray.object_store import count_store_bytes
 from distopt.runs.provenance import cores
 from distopt.system.process import KEPT_UP_TO
+from distopt.training.checks.capacity import fit_to_device
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import step_bytes
 from distopt.training.plan.shapes import shapes
@@ -23,7 +26,9 @@ INDEX_BYTES = 4  # of a sample in a shard, or in a shuffle
 
 
 def activation_bytes(experiment: Experiment) -> int:
-    """Return what the gradient of one batch takes besides its result."""
+    """Return what the gradient of one batch takes besides its result, on this process's device."""
+    with suppress(ConfigError):  # then the figure shows by how much it is too large
+        experiment = fit_to_device(experiment, count_device_bytes(experiment, 1))
     return step_bytes(experiment) - tree_bytes(shapes(experiment).params)
 
 

@@ -41,7 +41,7 @@ PLANS_ENGINE = True
 
 def launch(experiments: Sequence[Experiment], watch: Watch, interrupted: Interrupted) -> Launch:
     """Train in the order and on the clock that the cluster model gives; see `Launcher`."""
-    experiments = [add_speeds(experiment) for experiment in add_teacher_outputs(experiments)]
+    experiments = [fit_to_device(add_speeds(experiment)) for experiment in add_teacher_outputs(experiments)]
     pool_size = _count_pooled_runs(experiments)
     for first_run in range(0, len(experiments), pool_size):
         group = experiments[first_run : first_run + pool_size]
@@ -172,4 +172,11 @@ def _require_memory(experiment: Experiment) -> None:
     if jax.default_backend() == "cpu":
         capacity.require(experiment, footprint.simulated(experiment, None, 0) - footprint.SIMULATOR)
     else:
-        capacity.require_on_device(experiment, footprint.simulated_on_gpu(experiment, count_devices(experiment)))
+        fit_to_device(experiment)
+
+
+def fit_to_device(experiment: Experiment) -> Experiment:
+    """Return `capacity.fit_to_device` of a run whose workers are all in this process."""
+    if jax.default_backend() == "cpu":
+        return experiment
+    return capacity.fit_to_device(experiment, footprint.simulated_on_gpu(experiment, count_devices(experiment)))

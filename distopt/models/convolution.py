@@ -10,6 +10,8 @@ import jax
 import jax.numpy as jnp
 from flax.typing import Initializer
 
+from distopt.tasks import tracing
+
 NARROW = 8  # input channels below which XLA's convolution leaves a CPU's vector registers mostly empty
 
 
@@ -32,7 +34,7 @@ class Conv(nn.Module):
         shape = (*self.kernel, x.shape[-1], self.features)
         kernel = self.param("kernel", self.kernel_init, shape)
         awkward = self.stride > 1 or x.shape[-1] < NARROW
-        if jax.default_backend() == "cpu" and awkward if self.sliced is None else self.sliced:
+        if not tracing.is_for_gpu() and awkward if self.sliced is None else self.sliced:
             y = by_slices(x, kernel, self.stride)
         else:
             strides, layout = (self.stride, self.stride), ("NHWC", "HWIO", "NHWC")

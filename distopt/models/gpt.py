@@ -18,11 +18,12 @@ from distopt.adapters.linen import linen_task
 from distopt.models.pipeline import STACK, through_stages
 from distopt.rules import Params
 from distopt.settings import require_flag, require_number, require_whole
-from distopt.tasks import Key, ModelState, Task
+from distopt.tasks import Key, ModelState, Task, fusion, tracing
+from distopt.tasks.attention import attend
 
 SPREAD = 0.02  # standard deviation of initial weights
 NORM_EPSILON = 1e-6
-SCANNED = 6  # layers from which one compiled layer is run several times
+SCANNED = 6  # layers from which their weights are stacked, so that one compiled layer can be run several times
 
 
 class Layer(nn.Module):
@@ -40,10 +41,11 @@ class Layer(nn.Module):
         inwards, outwards = (nn.initializers.normal(s) for s in (SPREAD, SPREAD / math.sqrt(2 * self.layers)))
         drop = nn.Dropout(self.dropout, deterministic=not train)
         y = nn.Dense(3 * width, use_bias=False, kernel_init=inwards)(nn.LayerNorm(NORM_EPSILON, use_bias=False)(x))
-        y = attention(y.reshape(*shape[:2], 3, self.heads, -1)).reshape(x.shape)
+        q, k, v = (part.reshape(*shape[:2], self.heads, -1) for part in jnp.split(y, 3, axis=-1))
+        y = attend(q, k, v, is_causal=True).reshape(x.shape)
         x = x + drop(nn.Dense(width, use_bias=False, kernel_init=outwards)(y), rng=keys[0])
         y = nn.Dense(4 * width, use_bias=False, kernel_init=inwards)(nn.LayerNorm(NORM_EPSILON, use_bias=False)(x))
-        y = nn.Dense(width, use_bias=False, kernel_init=outwards)(nn.gelu(y))
+        y = nn.Dense(width, use_bias=False, kernel_init=outwards)(fusion.activate(nn.gelu, y))
         return (x + drop(y, rng=keys[1])).reshape(shape), None
 
 
@@ -55,19 +57,6 @@ class LayerKeys(Layer):
         """Return x, and keys of shape (2,)."""
         drop = nn.Dropout(self.dropout)
         return x, jnp.stack([drop.make_rng("dropout") for _ in range(2)])
-
-
-def attention(qkv: jax.Array) -> jax.Array:
-    """Map queries, keys and values (batch, T, 3, heads, d) to causal attention (batch, T, heads, d).
-
-    The softmax is normalized after the product with the values, which has d numbers for each position instead of T.
-    """
-    q, k, v = qkv.transpose(2, 0, 3, 1, 4)
-    scores = jnp.einsum("bhtd,bhsd->bhts", q / math.sqrt(q.shape[-1]), k, preferred_element_type=jnp.float32)
-    scores = jnp.where(jnp.tri(scores.shape[-1], dtype=bool), scores, -jnp.inf)
-    weights = jnp.exp(scores - jax.lax.stop_gradient(scores).max(axis=-1, keepdims=True))
-    y = jnp.einsum("bhts,bhsd->bhtd", weights.astype(v.dtype), v) / weights.sum(axis=-1, keepdims=True)
-    return y.astype(v.dtype).swapaxes(1, 2)
 
 
 class GPT(nn.Module):
@@ -106,11 +95,12 @@ class GPT(nn.Module):
                 h, other = layer(*arguments, name=f"layer{i}")(h, train)
                 others.append(other)
             return h, _stacked(others)
-        # Activations inside a layer are computed again, which saves memory and compiles faster.
-        kept = nn.remat(layer, static_argnums=(2,), prevent_cse=False)
+        kept = nn.remat(layer, static_argnums=(2,), prevent_cse=False) if tracing.recomputes() else layer
+        # A loop would stack every intermediate result for the backward pass, also those that a GPU's compiler fuses.
+        unroll = tracing.is_for_gpu() and not tracing.recomputes()
         stack = nn.scan(
             kept, variable_axes={"params": 0}, split_rngs={"params": True, "dropout": True}, in_axes=nn.broadcast,
-            length=self.layers,
+            length=self.layers, unroll=unroll,
         )  # fmt: skip
         return stack(*arguments, name=STACK)(h, train)
 

@@ -15,6 +15,7 @@ import jax.numpy as jnp
 from jax.sharding import PartitionSpec
 
 from distopt.rules import Params
+from distopt.tasks import tracing
 
 STACK = "layers"  # the name of the parameters whose first axis counts layers
 Block = Callable[[Params, jax.Array, jax.Array], jax.Array]
@@ -51,7 +52,7 @@ def through_stages(block: Block, layers: Params, x: jax.Array, keys: jax.Array) 
     if missing := -len(keys) % stages:
         layers = jax.tree.map(lambda leaf: jnp.concatenate([leaf, jnp.zeros_like(leaf[:missing])]), layers)
         keys = jnp.concatenate([keys, keys[:missing]])
-    recomputed = jax.checkpoint(block, prevent_cse=False)
+    layer = jax.checkpoint(block, prevent_cse=False) if tracing.recomputes() else block
 
     def stage(layers: Params, keys: jax.Array, x: jax.Array) -> jax.Array:
         place = jax.lax.axis_index(axis)
@@ -59,7 +60,7 @@ def through_stages(block: Block, layers: Params, x: jax.Array, keys: jax.Array) 
         def tick(received: jax.Array, now: jax.Array) -> tuple[jax.Array, jax.Array]:
             i = jnp.clip(now - place, 0, len(x) - 1)  # in the bubble, a stage computes what nobody reads
             h = jnp.where(place == 0, x[i], received)
-            h, _ = jax.lax.scan(lambda h, own: (recomputed(own[0], h, own[1][i]), None), h, (layers, keys))
+            h, _ = jax.lax.scan(lambda h, own: (layer(own[0], h, own[1][i]), None), h, (layers, keys))
             return jax.lax.ppermute(h, axis, [(s, s + 1) for s in range(stages - 1)]), h
 
         x = jax.lax.pcast(x, axis, to="varying")  # so that its gradient is summed over devices once, not in every tick

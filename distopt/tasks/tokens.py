@@ -13,7 +13,7 @@ from jax.extend.backend import get_default_device
 
 from distopt.records import BYTES, LOSS, Metric
 from distopt.rules import Params
-from distopt.tasks import Batch, Key, ModelState, Outputs, Sums, Task, classes
+from distopt.tasks import Batch, Key, ModelState, Outputs, Sums, Task, classes, fusion, tracing
 
 PER_BYTE, PER_TOKEN = Metric("bits_per_byte"), Metric("bits_per_token")
 METRICS = (PER_BYTE, LOSS, Metric("perplexity", format=".2f"))
@@ -46,11 +46,18 @@ def measure(logits: jax.Array, batch: Batch) -> Sums:
             the predictions, shape (batch, T); without them each counts 1.
     """
     blocks, *weights = batch
-    nll = optax.softmax_cross_entropy_with_integer_labels(logits, blocks[:, 1:].astype(jnp.int32))
+    nll = _compute_losses(logits, blocks[:, 1:].astype(jnp.int32))
     if not weights:
         return {"loss": (jnp.sum(nll), jnp.float32(nll.size))}
     w = weights[0].astype(jnp.float32)
     return {"loss": (jnp.sum(w * nll), jnp.sum(w))}
+
+
+def _compute_losses(logits: jax.Array, labels: jax.Array) -> jax.Array:
+    if not tracing.is_for_gpu():
+        return optax.softmax_cross_entropy_with_integer_labels(logits, labels)
+    of_labels = fusion.pick_labels(logits, labels[..., None], logits.ndim - 1)
+    return jax.nn.logsumexp(logits, axis=-1) - of_labels[..., 0]
 
 
 def finish(sums: Mapping[str, tuple[Any, Any]], xp: Any) -> dict[str, Any]:

@@ -1,4 +1,7 @@
-"""The programs of `experiment=pretrain` compile for A100s, call no host, and fit into the predicted memory."""
+"""The programs of `experiment=pretrain` compile for A100s, call no host, and fit into the predicted memory.
+
+Their attention is the plain kernel, since the fused one compiles only with cuDNN.
+"""
 
 from functools import partial
 
@@ -60,6 +63,8 @@ def test_the_recipe_for_pretraining(optimizer, monkeypatch, capsys, tmp_path):
     predicted = predict_memory(overrides, capsys)["memory_worker"]
     monkeypatch.setattr(jax, "default_backend", lambda: "gpu")
     experiment = build(validate(compose(overrides)))
+    saving = experiment.problem.model._replace(saves_memory=True)  # as on a GPU that has only the predicted memory
+    experiment = experiment.with_problem(model=saving)
     needed = compile_worker(experiment)
     if optimizer == "diloco":  # the program is the same for both
         needed["evaluation"] = count_bytes(compile_evaluation(experiment))

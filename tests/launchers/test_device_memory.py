@@ -14,6 +14,7 @@ from distopt.launchers.ray.hosts.calls import StartupWaiter
 from distopt.launchers.ray.memory import count_device_bytes
 from distopt.training.building import build
 from distopt.training.checks import capacity
+from distopt.training.plan.flops import step_bytes
 from distopt.training.worker import devices
 from distopt.training.worker.worker_programs import Replica
 from scripts.tools.processes import LIMIT_S
@@ -70,9 +71,9 @@ def test_a_simulation_is_checked_against_its_gpu_and_not_the_host(monkeypatch):
     needed = footprint.simulated_on_gpu(experiment)
     monkeypatch.setattr(jax, "default_backend", lambda: "gpu")
     monkeypatch.setattr("distopt.system.files.memory.free", lambda: 10)
-    monkeypatch.setattr(capacity, "read_device_limit", lambda: needed)
+    monkeypatch.setattr(capacity, "read_device_limit", lambda: needed + step_bytes(experiment))
     sim.check(experiment)
-    monkeypatch.setattr(capacity, "COSTLY", 0)
+    monkeypatch.setattr(capacity, "read_device_limit", lambda: needed)
     with pytest.raises(ConfigError, match=r"batch_size=\d+: gradients and activations need .* of GPU memory"):
         sim.check(experiment)
     monkeypatch.setattr(capacity, "read_device_limit", lambda: needed - 1)

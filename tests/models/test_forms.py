@@ -1,4 +1,4 @@
-"""The forms of attention and group normalization that are fast on a CPU equal the libraries' own."""
+"""The form of group normalization that is fast on a CPU equals Flax's."""
 
 import flax.linen as nn
 import jax
@@ -6,7 +6,6 @@ import jax.numpy as jnp
 import numpy as np
 import pytest
 
-from distopt.models.gpt import attention
 from distopt.models.norms import GroupNorm
 
 pytestmark = pytest.mark.slow
@@ -18,17 +17,6 @@ def assert_same_with_gradients(ours, theirs, *arguments):
 
     for a, b in zip(*(jax.tree.leaves(measured(each)(*arguments)) for each in (ours, theirs)), strict=True):
         np.testing.assert_allclose(a, b, rtol=1e-3, atol=1e-4)
-
-
-@pytest.mark.parametrize("scale", [1, 6])
-def test_attention_is_jaxs(scale):
-    qkv = (
-        np.random.default_rng(0).standard_normal((2, 7, 3, 2, 4), np.float32)
-        * np.float32([scale, scale, 1])[:, None, None]
-    )
-    assert_same_with_gradients(
-        attention, lambda x: jax.nn.dot_product_attention(*jnp.unstack(x, axis=2), is_causal=True), qkv
-    )
 
 
 @pytest.mark.parametrize(("shape", "groups"), [((3, 5, 4, 16), 2), ((3, 24), 3), ((2, 3, 3, 5), 1)])

@@ -29,8 +29,7 @@ def test_scanned_layers_count_as_often_as_they_run() -> None:
     assert seven - six == eight - seven
     layer = 12 * 16 * 16 * 2 * 16 * 2  # twelve products of weights, for 2 · 16 tokens
     attention = 2 * 2 * 16 * 16 * 16 * 2
-    last = 4 * 16 * 16 * 2 * 16 * 2  # whose outputs the backward pass does not need
-    assert seven - six == 4 * (layer + attention) - last  # forward, forward once more, twice backward
+    assert seven - six == 3 * (layer + attention)  # forward, and twice backward; recomputation does not count
 
 
 @pytest.mark.slow

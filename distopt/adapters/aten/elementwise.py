@@ -9,6 +9,7 @@ import jax
 import jax.numpy as jnp
 
 from distopt.adapters.aten import singular
+from distopt.tasks import fusion
 
 Function = Callable[..., Any]
 UNARY = "acos acosh asin asinh atan atanh ceil cos cosh exp2 floor isinf isnan log log10 log1p log2"
@@ -164,7 +165,7 @@ OPERATORS: dict[str, Function] = {
     "where.self": lambda condition, x, y: jnp.where(condition, x, y),
     "relu": _unary(jax.nn.relu),
     "sigmoid": _unary(jax.nn.sigmoid),
-    "gelu": lambda x, approximate="none": jax.nn.gelu(x, approximate == "tanh"),
+    "gelu": lambda x, approximate="none": fusion.activate(lambda x: jax.nn.gelu(x, approximate == "tanh"), x),
     "leaky_relu": lambda x, negative_slope=0.01: jnp.where(x > 0, x, negative_slope * x),
     "hardtanh": _hardtanh,
     "elu": _elu,

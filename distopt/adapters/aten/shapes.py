@@ -7,6 +7,8 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 
+from distopt.tasks import fusion, tracing
+
 
 def _along(x: Any, dim: int, index: Any) -> tuple[Any, ...]:
     """Return an index of one axis."""
@@ -62,6 +64,14 @@ def grid(dim: int, index: Any) -> tuple[Any, ...]:
     places = [*jnp.indices(index.shape, sparse=True)]
     places[dim] = index
     return tuple(places)
+
+
+def _gather(x: Any, dim: int, index: Any, sparse_grad: bool = False) -> Any:
+    x = jnp.asarray(x)
+    picks_labels = x.ndim > 1 and index.shape == (*x.shape[: dim % x.ndim], 1, *x.shape[dim % x.ndim + 1 :])
+    if picks_labels and jnp.issubdtype(x.dtype, jnp.floating) and tracing.is_for_gpu():
+        return fusion.pick_labels(x, index, dim % x.ndim)
+    return x[grid(dim, index)]
 
 
 def _scatter(x: Any, dim: int, index: Any, src: Any, *, accumulate: bool = False) -> Any:
@@ -139,7 +149,7 @@ OPERATORS: dict[str, Callable[..., Any]] = {
     "index": lambda x, indices: jnp.asarray(x)[_indices(indices)],
     "index_put": _index_put,
     "index_select": lambda x, dim, index: jnp.take(x, jnp.atleast_1d(index), dim),
-    "gather": lambda x, dim, index, sparse_grad=False: jnp.asarray(x)[grid(dim, index)],
+    "gather": _gather,
     "scatter": _scatter,
     "scatter_add": lambda x, dim, index, src: _scatter(x, dim, index, src, accumulate=True),
     "embedding": embedding,

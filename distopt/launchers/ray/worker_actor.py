@@ -36,6 +36,7 @@ from distopt.training.evaluation.evaluator import Evaluator
 from distopt.training.plan import module_device
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import product_rate
+from distopt.training.plan.passes import describe_passes
 from distopt.training.plan.shapes import shapes
 from distopt.training.server.parts import cut, divide, join
 from distopt.training.worker import devices
@@ -74,7 +75,8 @@ class EvaluatorService(Service):
         device_warnings = module_device.place(setup.spec.config, experiment.problem.model)
         placement = self._team.open_devices(experiment, self._measure_center)
         if setup.workers:
-            capacity.require_on_device(experiment, count_device_bytes(experiment, len(setup.workers)))
+            hosted = len(setup.workers)
+            experiment = capacity.fit_to_device(experiment, count_device_bytes(experiment, hosted), hosted)
         (experiment,) = building.add_teacher_outputs([experiment])
         replica = Replica(experiment, brief=True, devices=placement)
         if not setup.workers:
@@ -245,6 +247,7 @@ class WorkerService(EvaluatorService):
             "node": location.node,
             "pid": location.pid,
             **devices.describe_device(),
+            **describe_passes(experiment),
             "devices": experiment.sizes.devices // self._team.size,
             **self._team.describe([(state.params, state.local) for state in self._loop.idle_states.values()]),
             "threads": int(os.environ.get("PJRT_NPROC", "0")),

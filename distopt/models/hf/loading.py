@@ -142,8 +142,9 @@ def _pretrained(settings: Settings, classes: int, kind: Kind) -> tuple[Any, set[
         what = "causal language model; give a table with a label column" if kind == "tokens" else "text classifier"
         raise ValueError(f"{own.model_type} is no {what}, or {OWN}")
     folder = download_weights(settings)
+    options = OPTIONS | {"attn_implementation": _choose_attention(loader._model_mapping[type(own)], own)}
     try:
-        module, report = loader.from_pretrained(folder, config=own, output_loading_info=True, **OPTIONS)
+        module, report = loader.from_pretrained(folder, config=own, output_loading_info=True, **options)
     except Exception as error:  # as in `config`
         raise ValueError(f"its weights cannot be loaded ({reason(error)}); download or save them again") from None
     if kind == "tokens":
@@ -154,6 +155,12 @@ def _pretrained(settings: Settings, classes: int, kind: Kind) -> tuple[Any, set[
     if wrong := sorted(new - {*headed}):
         raise ValueError(f"its weights lack {listed(wrong, NAMED)} in the shapes of its config.json; save it again")
     return module, new
+
+
+def _choose_attention(model_class: Any, config: Any) -> str:
+    """Return `sdpa`, which a GPU can fuse, unless a model lacks it, or caps its scores, which `sdpa` leaves out."""
+    caps_scores = getattr(config.get_text_config(), "attn_logit_softcapping", None)
+    return "sdpa" if getattr(model_class, "_supports_sdpa", False) and not caps_scores else "eager"
 
 
 def download_weights(settings: Settings) -> Path:

@@ -3,14 +3,17 @@
 import jax
 
 from distopt.errors import ConfigError
+from distopt.models.pipeline import micro_batches
 from distopt.system.files import memory
 from distopt.system.files.untrusted import in_words
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import step_bytes, step_flops
+from distopt.training.plan.passes import count_kept_bytes
 from distopt.training.spec.choice import Choice
 from distopt.trees import tree_bytes
 
 COSTLY = 10**12  # operations of a step from which compiling it, to learn the size of its activations, is a small cost
+MARGIN = 2  # of estimates, since commits and checkpoints add to the arrays, and a backward pass to the activations
 
 
 def client_bytes(experiment: Experiment) -> int:
@@ -60,25 +63,14 @@ def require(experiment: Experiment, needed: int, steps: int = 1) -> None:
             f"{in_words(samples)} of memory, and {in_words(free - needed)} are left; take a shorter window or a "
             "smaller batch_size"
         )
-    if steps:
+    if steps and step_flops(experiment) >= COSTLY:
         _require_activations(experiment, steps, free - needed, "memory")
 
 
-def require_on_device(experiment: Experiment, needed: int, limit: int | None = None) -> None:
-    """Raise ConfigError unless some arrays fit on a GPU; nothing is checked on a device that tells no limit.
-
-    Args:
-        experiment: the run.
-        needed: the bytes on each GPU.
-        limit: the bytes that a GPU of another process has; None: ask this process's, and count activations too.
-    """
-    inputs = experiment.spec.inputs
-    is_here = limit is None
-    limit = read_device_limit() if limit is None else limit
-    if limit is None:
-        return
+def require_on_device(experiment: Experiment, needed: int, limit: int) -> None:
+    """Raise ConfigError unless some arrays fit on a GPU, of which a process may use `limit` bytes."""
     if needed > limit:
-        lora = "model.lora.rank=8, " if _could_use_lora(inputs.model) else ""
+        lora = "model.lora.rank=8, " if _could_use_lora(experiment.spec.inputs.model) else ""
         sharded = f"launcher.devices_per_worker={2 * experiment.sizes.devices}"
         sharded += " model.sharding=fsdp" if experiment.sizes.sharding == "none" else ""
         raise ConfigError(
@@ -87,8 +79,40 @@ def require_on_device(experiment: Experiment, needed: int, limit: int | None = N
             f"take fewer workers, {lora}or "
             f"more GPUs, as with {sharded}"
         )
-    if is_here and experiment.sizes.devices == 1:  # `step_bytes` is of one device
-        _require_activations(experiment, 1, limit - needed, "GPU memory")
+
+
+def fit_to_device(experiment: Experiment, needed: int, steps: int = 1) -> Experiment:
+    """Return a run that recomputes activations if this process's GPU has no room for them; on a CPU the same run.
+
+    Args:
+        experiment: the run.
+        needed: the bytes of its arrays on each GPU.
+        steps: that may be under way at a time.
+
+    Raises:
+        ConfigError: the arrays do not fit, or the activations not even then.
+    """
+    limit = read_device_limit()
+    if limit is None:
+        return experiment
+    require_on_device(experiment, needed, limit)
+    if _has_room(experiment, (limit - MARGIN * needed) // steps):
+        return experiment
+    saving = experiment.with_problem(model=experiment.problem.model._replace(saves_memory=True))
+    if experiment.sizes.devices == 1:  # `step_bytes` is of one device
+        _require_activations(saving, 1, limit - needed, "GPU memory")
+    return saving
+
+
+def _has_room(experiment: Experiment, room: int) -> bool:
+    """Return whether a step's activations fit into some bytes of each device; it is compiled only in a close case."""
+    devices = experiment.sizes.devices
+    passes = 1
+    if experiment.sizes.stages > 1:  # each stage keeps the activations of all ticks
+        passes = micro_batches(experiment.config) + devices - 1
+    if MARGIN * passes * count_kept_bytes(experiment) // devices <= room:
+        return True
+    return devices == 1 and step_bytes(experiment) <= room
 
 
 def _could_use_lora(model: Choice) -> bool:
@@ -102,7 +126,7 @@ def read_device_limit() -> int | None:
 
 def _require_activations(experiment: Experiment, steps: int, left: int, kind: str) -> None:
     inputs = experiment.spec.inputs
-    if step_flops(experiment) >= COSTLY and (activations := steps * step_bytes(experiment)) > left:
+    if (activations := steps * step_bytes(experiment)) > left:
         key = "micro_batch_size" if inputs.micro_batch_size else "batch_size"
         raise ConfigError(
             f"{key}={inputs.pass_size}: gradients and activations need {in_words(activations)} of {kind}, and "

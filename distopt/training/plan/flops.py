@@ -14,6 +14,7 @@ from jax.extend.core import jaxprs_in_params
 
 from distopt.system.compiler import choose_hasty_options
 from distopt.system.extras import optional
+from distopt.tasks import tracing
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.kernels import rewritten
@@ -26,19 +27,19 @@ REPEATS = 7
 
 
 def step_flops(experiment: Experiment) -> int:
-    """Return the operations in matrix products and convolutions that a local step executes, with recomputation.
+    """Return the operations in matrix products and convolutions of a local step, the same on every device.
 
     A product (m, k) × (k, n) counts 2 m k n. What else a step does is left out, as it is bound by memory; so a model
-    without matrix products has 0.
+    without matrix products has 0. Recomputation counts where a user's model asks for it, not where distopt chooses it.
     """
     if eager := experiment.problem.model.eager:
         return experiment.budget.batch_size * eager.train_flops
-    name = f"flops of {_batch(experiment)}"
-    return int(
-        shared(experiment, name, lambda: (operations(_gradient(experiment).jaxpr.jaxpr),), on=experiment.problem.model)[
-            0
-        ]
-    )
+
+    def count() -> tuple[int]:
+        with tracing.trace_portably():
+            return (operations(_gradient(experiment).jaxpr.jaxpr),)
+
+    return int(shared(experiment, f"flops of {_batch(experiment)}", count, on=experiment.problem.model)[0])
 
 
 def forward_flops(experiment: Experiment) -> int:
@@ -50,9 +51,9 @@ def forward_flops(experiment: Experiment) -> int:
     def count() -> tuple[int]:
         try:
             like = *task.initial, batch_shapes(experiment.problem.dataset, 1)
-            return (
-                operations(jax.make_jaxpr(lambda p, state, batch: task.forward(p, state, batch, None))(*like).jaxpr),
-            )
+            with tracing.trace_portably():
+                traced = jax.make_jaxpr(lambda p, state, batch: task.forward(p, state, batch, None))(*like)
+            return (operations(traced.jaxpr),)
         except Exception:  # models from other packages may raise anything
             return (0,)
 
@@ -67,7 +68,8 @@ def step_bytes(experiment: Experiment) -> int:
         found = _gradient(experiment, rewritten).lower().compile(options).memory_analysis()
         return (found.temp_size_in_bytes + found.output_size_in_bytes,)
 
-    return int(shared(experiment, f"bytes of {_batch(experiment)}", analyse, on=experiment.problem.model)[0])
+    name = f"bytes of {_batch(experiment)} on {jax.default_backend()}"
+    return int(shared(experiment, name, analyse, on=experiment.problem.model)[0])
 
 
 def _batch(experiment: Experiment) -> str:

@@ -8,6 +8,7 @@ import jax
 import jax.numpy as jnp
 from jax.extend.core import Literal, jaxprs_in_params
 
+from distopt.tasks import tracing
 from distopt.tasks.scans import count_scan_operands
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import count_product, gradient, step_flops
@@ -33,7 +34,8 @@ def count_model_flops(experiment: Experiment) -> int:
     def count() -> tuple[int]:
         task, (_, (frozen, params, *rest)) = experiment.problem.model, gradient(experiment)
         traced = jax.make_jaxpr(lambda params, frozen, *rest: task.holding(frozen).loss(params, *rest))
-        jaxpr, weights = traced(params, frozen, *rest).jaxpr, len(jax.tree.leaves(params))
+        with tracing.trace_portably():
+            jaxpr, weights = traced(params, frozen, *rest).jaxpr, len(jax.tree.leaves(params))
         return (count_passes(jaxpr, [i < weights for i in range(len(jaxpr.invars))]).flops,)
 
     return int(

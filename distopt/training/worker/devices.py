@@ -26,16 +26,17 @@ from distopt.models.pipeline import STACK, bubble, micro_batches
 from distopt.rules import Params
 from distopt.rules.layout import NO_LAYOUT, Layout
 from distopt.system import gpus
-from distopt.tasks import Batch, ModelState, Task
+from distopt.tasks import Batch, ModelState, Task, tracing
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.module_device import describe_placed
+from distopt.training.plan.sizes import AXIS
 from distopt.training.spec.execution import DeviceRequest
 from distopt.training.spec.resolve import RunSpec, count_needed_devices
+from distopt.training.worker import transfers
 from distopt.training.worker.batches import Batches
 from distopt.trees import name_of, paths, tree_bytes
 
-AXIS = "devices"
 SMALL = 1024  # numbers up to which an array is not split: exchanging parts would take longer than it saves
 SHOWN = 3  # arrays named in a warning
 
@@ -144,17 +145,18 @@ def _warn_of_pipeline(spec: RunSpec) -> list[str]:
     return words
 
 
-def make_value_and_grad(task: Task, micro: int | None, stages: int) -> Callable[..., Any]:
+def make_value_and_grad(task: Task, micro: int | None, stages: int, division: tracing.Division) -> Callable[..., Any]:
     """Return `accumulation.value_and_grad` of a task; with several stages its micro-batches pass through a pipeline."""
-    if stages == 1:
-        return value_and_grad(task, micro)
 
-    def staged(params: Params, state: ModelState, batch: Batch, key: jax.Array) -> Any:
-        keys = jax.random.split(key, len(batch[0]) // micro) if micro else key[None]
-        with jax.sharding.use_abstract_mesh(mesh_of(stages).abstract_mesh):
-            return value_and_grad(task, None)(params, state, batch, keys)
+    def differentiate(params: Params, state: ModelState, batch: Batch, key: jax.Array) -> Any:
+        with tracing.trace_for_devices(division):
+            if stages == 1:
+                return value_and_grad(task, micro)(params, state, batch, key)
+            keys = jax.random.split(key, len(batch[0]) // micro) if micro else key[None]
+            with jax.sharding.use_abstract_mesh(mesh_of(stages).abstract_mesh):
+                return value_and_grad(task, None)(params, state, batch, keys)
 
-    return staged
+    return differentiate
 
 
 def mesh_of(count: int) -> Mesh:
@@ -247,7 +249,6 @@ class Devices:
         self._layout = experiment.problem.layout
         if self._count > 1 or experiment.all_reduces:
             self._mesh = self._choose_mesh()
-        self._near = jax.default_backend() == "cpu"  # programs then read the host's arrays where they are
         self._turn: AbstractContextManager[Any] = threading.Lock()
         self._copy = self.serialize(jax.jit(self.pinned(lambda tree: jax.tree.map(jnp.copy, tree))))
 
@@ -272,9 +273,9 @@ class Devices:
         return call_alone
 
     def place(self, tree: Any) -> Any:
-        """Return arrays on the devices, each split as its shape says."""
+        """Return arrays on the devices, each split as its shape says; a CPU reads the host's where they are."""
         if self._mesh is None:
-            return tree if self._near else jax.device_put(tree)
+            return jax.device_put(transfers.upload_small(tree)) if transfers.is_needed() else tree
         return self._put(tree, self.find_shardings(tree))
 
     def place_evaluated(self, tree: Any) -> Any:

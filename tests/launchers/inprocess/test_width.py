@@ -1,4 +1,4 @@
-"""How many windows a batch holds on a GPU, by XLA's memory analysis for the CPU, and what if they do not fit."""
+"""How many windows a batch holds on a GPU, and what if they do not fit."""
 
 import jax
 import numpy as np
@@ -9,19 +9,30 @@ from distopt.config import compose, validate
 from distopt.launchers import sim
 from distopt.launchers.inprocess import engine_plan
 from distopt.launchers.inprocess.vectorized.pool import Pool
+from distopt.launchers.saved_state import EngineKind
 from distopt.training.building import build
 from distopt.training.plan.flops import step_bytes
+from tests.gpu.pretend import pretend_gpu
 
 pytestmark = pytest.mark.slow
 
 
 def test_activations_bound_a_batch_on_a_gpu(monkeypatch):
-    words = ["launcher=sim", "workers=128", "model=gpt", "dataset=pydoc", "dataset.partition=shared"]
+    words = ["launcher=sim", "workers=300", "model=gpt", "dataset=pydoc", "dataset.partition=shared"]
     long, short = (build(validate(compose([*words, f"dataset.context={context}"]))) for context in (256, 16))
-    monkeypatch.setattr(jax, "default_backend", lambda: "gpu")
+    pretend_gpu(monkeypatch)
     assert step_bytes(long) > 10 * engine_plan.count_replica_bytes(long)
-    assert 1 < engine_plan.plan_engine([long]).width < engine_plan.plan_engine([short]).width
+    assert 1 < engine_plan.plan_engine([long]).width < engine_plan.plan_engine([short]).width == 300
     assert engine_plan.plan_engine([long]).width * step_bytes(long) <= engine_plan.GPU_BYTES
+
+
+def test_a_gpu_batches_no_run_whose_rows_would_not_fit(monkeypatch):
+    experiment = build(validate(compose("launcher=sim workers=100 model.hidden=[2000] local=sgd")))
+    kinds = []
+    for copies in (1100, 900):  # of the parameters; half of them are for the rows, of which a worker has five
+        pretend_gpu(monkeypatch, limit=copies * 4 * experiment.problem.parameters)
+        kinds.append(engine_plan.plan_engine([experiment]).kind)
+    assert kinds == [EngineKind.BATCHED, EngineKind.SINGLE]
 
 
 def test_batches_that_do_not_fit_are_narrowed_and_lose_no_step(monkeypatch, tmp_path):

@@ -14,7 +14,8 @@ from jax.sharding import NamedSharding, PartitionSpec
 
 from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet
 from distopt.runs.checkpoints import unpack
-from distopt.training.worker.devices import AXIS, along, mesh_of
+from distopt.training.plan.sizes import AXIS
+from distopt.training.worker.devices import along, mesh_of
 
 Function = Callable[..., Any]
 ROWS, WHOLE = PartitionSpec(AXIS), PartitionSpec()

@@ -12,7 +12,8 @@ import numpy as np
 from jax.sharding import AxisType, Mesh, NamedSharding
 
 from distopt.training.plan.experiment import Experiment
-from distopt.training.worker.devices import AXIS, Devices, along
+from distopt.training.plan.sizes import AXIS
+from distopt.training.worker.devices import Devices, along
 from distopt.trees import is_key, kind_of
 
 Region = tuple[tuple[int | None, int | None], ...]  # start and stop along each axis; slices cannot be keys

@@ -8,7 +8,7 @@ devices_per_worker: 1  # over which each worker's replica lies: GPUs, or virtual
 actors_per_worker: 1  # over which these devices are divided, so that a worker can span nodes
 servers: 1  # parameter servers, each with a shard of the parameters
 consistency: snapshot  # of several servers: all parts of a reply are of the same version, or per_shard: each has its own
-exchange: server  # server (parameter server) or allreduce
+exchange: null  # server (parameter server) or allreduce; null: all-reduce if the method allows it and several workers have a GPU each
 placement: PACK  # PACK, SPREAD, STRICT_PACK or STRICT_SPREAD
 object_store_bytes: null  # shared memory of a local cluster; null: sized from the data
 log_to_driver: false  # show what actors print

@@ -36,7 +36,7 @@ def twice(info: Mapping[str, Any], config: Mapping[str, Any]) -> bool:
     if "mode" in info and info.get("launcher") != "replay":
         return bool(info["mode"] == "allreduce")
     key = "cluster.network.collective" if info.get("clock") == "virtual" else "launcher.exchange"
-    return bool(flat(config).get(key, "server") != "server")
+    return bool(flat(config).get(key) not in (None, "server"))
 
 
 def summarize(

@@ -89,7 +89,12 @@ SETTINGS = {
         RESULTS, one_of("snapshot", "per_shard"), absent="snapshot", by_choice={"ray": "snapshot"}
     ),
     "launcher.exchange": Setting(
-        RESULTS, one_of("server", "allreduce"), absent="server", by_choice=each(TIMED, "server"), title="exchange by {}"
+        RESULTS,
+        or_null(one_of("server", "allreduce")),
+        absent="server",
+        by_choice=each(TIMED, "server"),
+        adjustable=True,
+        title="exchange by {}",
     ),
     "launcher.placement": Setting(RESULTS, one_of("PACK", "SPREAD", "STRICT_PACK", "STRICT_SPREAD")),
     "launcher.object_store_bytes": Setting(DETAIL, or_null(whole(75 * 2**20, 2**53))),

@@ -7,6 +7,7 @@ import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
+from functools import partial
 from types import ModuleType
 from typing import NamedTuple
 
@@ -16,13 +17,14 @@ from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.client import Client
 from distopt.launchers.ray.control.mode import Mode, NodeMap
 from distopt.launchers.ray.control.server_state import split_states
-from distopt.launchers.ray.gpu_warnings import warn_of_host_server, warn_of_shared_gpu
+from distopt.launchers.ray.gpu_exchange import choose_exchange
+from distopt.launchers.ray.gpu_warnings import warn_of_shared_gpu
 from distopt.launchers.ray.hosts import local_cluster
 from distopt.launchers.ray.hosts.calls import StartupWaiter, wait_while_alive
 from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import Layout, layout, nvidia_gpus, unlike, unused
 from distopt.launchers.ray.hosts.liveness import ActorTeam, WorkerMonitor
-from distopt.launchers.ray.hosts.nodes import lacking_cuda, require_same_versions
+from distopt.launchers.ray.hosts.nodes import have_same_hardware, lacking_cuda, require_same_versions
 from distopt.launchers.ray.hosts.placement import Placement, require_room
 from distopt.launchers.ray.hosts.recovery import plan_recovery
 from distopt.launchers.ray.modes import MODES
@@ -117,7 +119,8 @@ def place_actors(
 ) -> PlacedActors:
     """Reserve resources, and create all actors; raises ConfigError if the cluster lacks CPUs or GPUs."""
     planned, warnings = _plan_layout(ray, experiment, waiter)
-    warnings += warn_of_host_server(experiment, planned)
+    if planned.gpus:
+        experiment = experiment.with_settings({"launcher.gpus_per_actor": planned.gpus})
     pool = resources.enter_context(closing(ActorPool(ray, experiment, planned, idle)))
     waiter.resolve([pool.reserve()], "free resources on the cluster")
     team_nodes = pool.list_team_nodes()
@@ -126,8 +129,10 @@ def place_actors(
         of_workers=[own[0] for own, workers in zip(team_nodes, planned.hosted, strict=True) for _ in workers],
         alive=[node["NodeID"] for node in ray.nodes() if node["Alive"]],
     )
+    are_nodes_alike = partial(have_same_hardware, ray, set(nodes.of_workers), waiter.resolve)
+    experiment, exchange_warnings = choose_exchange(experiment, planned, are_nodes_alike)
     experiment, server_warnings = colocate_server(experiment, nodes)
-    warnings += server_warnings
+    warnings += exchange_warnings + server_warnings
     mode_class = MODES[experiment.mode]
     specs = mode_class.plan_servers(experiment, make_server_setup(experiment, epoch, planned), nodes)
 

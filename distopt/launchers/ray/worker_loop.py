@@ -4,21 +4,23 @@ import threading
 import time
 from collections.abc import Sequence
 from functools import partial
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import jax
 import jax.numpy as jnp
 import numpy as np
 
+from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.client import Client, ClientParts, Ended, PendingReply
 from distopt.launchers.ray.protocol import NO_COMMIT, Assignment, StepRange
 from distopt.launchers.ray.stalls import Stall, StallTimer
 from distopt.launchers.ray.team.members import DECISIONS
-from distopt.rules import Params
+from distopt.rules import Message, Params
 from distopt.rules.windows import WhenFree
 from distopt.training.plan.shapes import shapes, traffic
 from distopt.training.server.messages import Delivery
 from distopt.training.spec.participation import RestartCause
+from distopt.training.worker import transfers
 from distopt.training.worker.batches import Batches, Itinerary
 from distopt.training.worker.restart import ServerView
 from distopt.training.worker.state import FinishedWindow, WorkerState
@@ -32,6 +34,14 @@ class LatestParameters(NamedTuple):
 
     params: Params
     adopted_at: float  # by `perf_counter`
+
+
+class Outgoing(NamedTuple):
+    """What the host needs of a window; it leaves a GPU in one transfer."""
+
+    message: Message | None
+    measured: dict[str, Any]
+    columns: dict[str, Any]
 
 
 class WorkerLoop:
@@ -52,10 +62,22 @@ class WorkerLoop:
         #: of the workers that do not train right now; in a variable, an old state would stay alive during a window
         self.idle_states: dict[int, WorkerState] = {}
         self.latest: LatestParameters | None = None  # of any hosted worker, in case the server is lost
+        if transfers.is_needed():
+            self._warm_up_transfers()
         if self._sender.is_restarted:
             self._warm_up_restoring()
         else:
             self.idle_states = {worker: self._replica.start() for worker in parts.setup.workers}
+
+    def _warm_up_transfers(self) -> None:
+        """Compile the programs that move commits, replies and states between a GPU and the host."""
+        layout = shapes(self._experiment)
+        finished = self._replica.trace_finished()
+        columns = jax.eval_shape(self._replica.measure_window, finished)
+        outgoing = Outgoing(layout.message if self.client.sends_from_host else None, finished.measured, columns)
+        state = local_state.checkpoint_layout(self._experiment)
+        for tree in (outgoing, layout.message, layout.reply, layout.center, state):
+            transfers.warm_up(tree)
 
     def _warm_up_restoring(self) -> None:
         """Compile the copies that bring a stored state to the device, one array at a time."""
@@ -121,10 +143,10 @@ class WorkerLoop:
         if assignment.center is None and assignment.local_state is None:
             return self.idle_states.get(worker) or self._replica.start()
         self.idle_states.pop(worker, None)
-        local_state = None if assignment.local_state is None else self.client.state_wire.read(assignment.local_state)
+        kept = None if assignment.local_state is None else self.client.state_wire.read(assignment.local_state)
         if assignment.center is None:  # gossip in rounds keeps the whole state from before the lost window
-            return self._replica.devices.own(jax.tree.map(jnp.array, local_state))
-        return self._replica.restart(RestartCause.REPLACEMENT, ServerView(assignment.center), local_state)
+            return self._replica.devices.own(jax.tree.map(jnp.array, kept))
+        return self._replica.restart(RestartCause.REPLACEMENT, ServerView(assignment.center), kept)
 
     def _train_windows(self, worker: int, assignment: Assignment, waited_s: float) -> int:
         """Compute, commit and adopt until an assignment's steps are taken; return the number of the last commit."""
@@ -146,18 +168,20 @@ class WorkerLoop:
                 jax.block_until_ready(finished.measured["loss"])
             computed = time.perf_counter()
 
-            commit = self._describe_commit(worker, sequence, finished, itinerary, late_reply)
+            columns = self._replica.measure_window(finished)
+            if self._rule.pull:
+                finished = self.client.pull(worker, sequence, finished)
+            finished, outgoing = self._download(finished, columns)
+            commit = self._describe_commit(worker, sequence, outgoing, itinerary, late_reply)
             waited_s = late_reply.waited_s if late_reply else 0.0
             commit = commit._replace(
                 compute_s=computed - began - waited_s,
                 exchange_s=exchange_s + waited_s,
                 last=step_range.is_inherited or commit.last,  # an inherited window stands alone
             )
-            if self._rule.pull:
-                finished = self.client.pull(worker, sequence, finished)
             finished = finished._replace(message=self._team.gather(finished.message))
             state, must_stop = self.client.exchange(commit, finished)
-            del finished  # the next window needs its memory
+            del finished, outgoing  # the next window needs their memory
             self.latest = LatestParameters(state.params, time.perf_counter())
             if self._experiment.method.schedule or self._experiment.budget.is_shared:
                 itinerary.progress = self._team.broadcast(DECISIONS, self.client.progress[worker])
@@ -168,18 +192,25 @@ class WorkerLoop:
         self.idle_states[worker] = state
         return sequence
 
+    def _download(self, finished: FinishedWindow, columns: dict[str, jax.Array]) -> tuple[FinishedWindow, Outgoing]:
+        """Bring to the host what it needs of a window; return the window with the message that is to be sent."""
+        if not self.client.sends_from_host:
+            return finished, transfers.download_small(Outgoing(None, finished.measured, columns))
+        outgoing = transfers.download_small(Outgoing(finished.message, finished.measured, columns))
+        return finished._replace(message=outgoing.message), outgoing
+
     def _describe_commit(
         self,
         worker: int,
         sequence: int,
-        finished: FinishedWindow,
+        outgoing: Outgoing,
         itinerary: Itinerary,
         late_reply: PendingReply | None,
     ) -> Delivery:
         """Return what the server is told of a window, without its message and its seconds."""
         budget = self._experiment.budget
         bytes_up, bytes_down = self._traffic.count_bytes(sequence)
-        columns = fetched(self._replica.measure_window(finished))
+        columns = fetched(outgoing.columns)
         if budget.synchrony.overlap:
             columns["hidden_s"] = late_reply.hidden_s if late_reply else 0.0
         return Delivery(
@@ -188,7 +219,7 @@ class WorkerLoop:
             message=None,
             steps=itinerary.last,
             samples=itinerary.last * budget.batch_size if self._experiment.problem.dataset else 0,
-            measured={name: float(value) for name, value in finished.measured.items()},
+            measured={name: float(value) for name, value in outgoing.measured.items()},
             compute_s=0.0,
             exchange_s=0.0,
             bytes_up=bytes_up,

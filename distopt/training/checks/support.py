@@ -238,8 +238,8 @@ def spelled(config: Mapping[str, Any], mode: ModeName) -> tuple[str, str]:
 def _changed(
     given: Mapping[str, Any], off: Mapping[str, Any], asks: Callable[[Any], bool] | None = None
 ) -> dict[str, Any]:
-    """Return those of some keys that are not off, each with the value that is."""
-    return {k: v for k, v in off.items() if given.get(k, v) != v and (asks is None or asks(given[k]))}
+    """Return those of some keys that are neither off nor null, each with the value that is off."""
+    return {k: v for k, v in off.items() if given.get(k) not in (v, None) and (asks is None or asks(given[k]))}
 
 
 def _words(values: Mapping[str, Any], given: Mapping[str, Any] | None = None) -> str:

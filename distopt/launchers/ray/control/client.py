@@ -77,6 +77,8 @@ class ClientParts(NamedTuple):
 class Client:
     """How the workers of one process exchange; their threads call it. The constructor compiles its programs."""
 
+    sends_from_host = False  # whether it reads a commit's message only on the host
+
     def __init__(self, parts: ClientParts) -> None:
         self._experiment = parts.experiment
         self._replica = parts.replica

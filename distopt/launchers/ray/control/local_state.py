@@ -1,7 +1,7 @@
 """The local state of a worker at its last commit: it outlives the process, so the worker can start from it again.
 
-A copy with every commit takes time. It is made if the user's settings need it, or if the state is small. Otherwise
-workers make copies only while the driver asks for them, shortly before an automatic checkpoint.
+A copy with every commit takes time. It is made if the user's settings need it, or if the state is small and on no
+GPU. Otherwise workers make copies only while the driver asks for them, shortly before an automatic checkpoint.
 """
 
 from collections.abc import Mapping, Sequence
@@ -33,7 +33,9 @@ def is_always_needed(experiment: Experiment) -> bool:
 
 
 def is_cheap(experiment: Experiment) -> bool:
-    """Return whether a run has checkpoints, and states that are small enough to be copied unasked."""
+    """Return whether a run has checkpoints, and states that are small enough to be copied unasked, and on the host."""
+    if experiment.spec.execution.actors.gpus_per_actor and not experiment.problem.model.eager:
+        return False
     size = tree_bytes(checkpoint_layout(experiment))
     is_small = size <= SMALL_BYTES and 2 * experiment.workers * size <= scratch.IN_MEMORY
     return is_small and experiment.spec.limits.checkpoints.is_on

@@ -152,6 +152,14 @@ def require_same_versions(
         raise DistoptError(f"{key}: {listed(told, 3)}; install the same versions on every node")
 
 
+def have_same_hardware(ray: Any, nodes: Collection[str], wait: Wait) -> bool:
+    """Return whether nodes have the same GPUs, drivers and processors, which XLA requires of a group of processes."""
+    if len(nodes) == 1:
+        return True
+    answers = _ask(ray, versions.describe_hardware, nodes)
+    return len(set(wait([*answers.values()], f"an answer of {len(nodes)} nodes"))) == 1
+
+
 def _ask(ray: Any, function: Callable[..., Any], nodes: Iterable[str], *arguments: Any) -> dict[str, Any]:
     """Call a function of `versions` on nodes, whatever distopt they have; return the references by node."""
     from ray import cloudpickle

@@ -32,6 +32,16 @@ def installed(more: tuple[str, ...] = ()) -> dict[str, str]:
     return found | {"distopt's code": digest.hexdigest()[:8] if spec else "none"}
 
 
+def describe_hardware() -> frozenset[str]:
+    """Return the lines in which Linux names this node's processors, its NVIDIA GPUs and their driver."""
+    from pathlib import Path
+
+    driver = Path("/proc/driver/nvidia")
+    files = [Path("/proc/cpuinfo"), *driver.glob("version"), *driver.glob("gpus/*/information")]
+    lines = "\n".join(file.read_text() for file in files).splitlines()
+    return frozenset(line for line in lines if line.startswith(("model name", "NVRM version", "Model:")))
+
+
 def difference(here: Mapping[str, str], there: Mapping[str, str]) -> str | None:
     """Return in which versions a node differs from the driver; None: in none."""
     words = [f"{name} {there.get(name, 'none')} instead of {own}" for name, own in here.items()]

@@ -62,6 +62,7 @@ def join_processes(
     jax.distributed.initialize(
         *(address, size, rank),
         cluster_detection_method="deactivate",  # Slurm and others would choose among the devices, as Ray has done
+        partition_index=rank,  # XLA would group processes by node, and compiles nothing for groups of unequal sizes
         initialization_timeout=timeout,
         heartbeat_timeout_seconds=silence,
         shutdown_timeout_seconds=timeout,

@@ -16,6 +16,7 @@ from distopt.rules.message_sizes import list_due
 from distopt.rules.periodic import drop_undue, measure_periodic, restore_undue
 from distopt.system.files import scratch
 from distopt.system.files.folders import SHARED, count_free_bytes
+from distopt.training.worker import transfers
 from distopt.trees import is_key, kind_of
 
 OPEN_FILES = f"/proc/{os.getpid()}/fd/"  # where others find the open files of this process by number
@@ -108,7 +109,7 @@ def make_zeros(shapes: Any) -> Any:
 
 
 def nearby(tree: Any, platform: str = "cpu") -> Any:
-    """Return arrays of which NumPy can take views: those of a GPU are on their way into pinned memory, all at once.
+    """Return arrays of which NumPy can take views: a GPU's large ones are on their way into pinned memory.
 
     Args:
         tree: arrays of the host or of devices.
@@ -116,7 +117,7 @@ def nearby(tree: Any, platform: str = "cpu") -> Any:
     """
     if jax.default_backend() == platform:
         return tree
-    leaves, structure = jax.tree.flatten(tree)
+    leaves, structure = jax.tree.flatten(transfers.download_small(tree))
     far = {i: leaf for i, leaf in enumerate(leaves) if isinstance(leaf, jax.Array) and _is_far(leaf, platform)}
     places = [leaf.sharding.with_memory_kind(PINNED) for leaf in far.values()]
     for i, leaf in zip(far, jax.device_put(list(far.values()), places), strict=True):

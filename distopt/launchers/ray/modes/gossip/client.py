@@ -20,6 +20,7 @@ from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import Shapes, shapes
 from distopt.training.server.ledger import Turn, list_committers
 from distopt.training.server.messages import Delivery
+from distopt.training.worker import transfers
 from distopt.training.worker.state import FinishedWindow, WorkerState
 from distopt.trees import norms
 
@@ -45,12 +46,14 @@ class MixingClient(Client):
         self._buffers = MessageBuffers(self._peering, self._shapes)
         self._measure_norm = compile_norm(rules.decode, self._shapes)
         self._select_replica = partial(select_replica, parts.experiment.method.optimizer)
-        self._replica_wire = Wire(make_initial_replica(parts.experiment.method.optimizer, self._shapes.params))
+        replica = make_initial_replica(parts.experiment.method.optimizer, self._shapes.params)
+        self._replica_wire = Wire(replica)
         self._mix = make_mixer(rules, self._shapes)
         message = make_zeros(self._shapes.message)
         for count in list_message_counts(self._peering, parts.experiment.budget.windows, self._workers):
             own = jax.tree.map(jnp.copy, message)
             jax.block_until_ready(self._mix(own, [message] * (count - 1), np.zeros(count, np.float32)))
+        transfers.warm_up(replica)
 
     @classmethod
     def _open_channels(cls, parts: ClientParts) -> dict[int, Channel]:
@@ -71,6 +74,7 @@ class MixingClient(Client):
 
     def _adopt_mix(self, finished: FinishedWindow, others: list[Message], turn: Turn) -> WorkerState:
         """Return a worker's state after its turn. The buffers of the messages may then be reused."""
+        others = [transfers.upload_small(message) for message in others]
         reply = self._mix(_copy_needed_leaves(finished), others, np.array(turn.weights, np.float32))
         return jax.block_until_ready(self._replica.adopt_reply(reply, finished))
 

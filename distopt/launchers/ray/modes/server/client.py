@@ -24,6 +24,8 @@ from distopt.training.worker.state import FinishedWindow, WorkerState
 class ServerClient(Client):
     """Workers send their commits to a server, and adopt its replies."""
 
+    sends_from_host = True
+
     def __init__(self, parts: ClientParts) -> None:
         super().__init__(parts)
         self._faults = parts.setup.spec.execution.faults  # as the driver has decided them

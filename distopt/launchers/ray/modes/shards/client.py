@@ -33,6 +33,8 @@ def find_shard_shapes(experiment: Experiment, index: int) -> Shapes:
 class ShardClient(ServerClient):
     """Workers send each server its shard of a commit at the same time, and join the replies."""
 
+    sends_from_host = False  # the device measures its norm
+
     def __init__(self, parts: ClientParts) -> None:
         super().__init__(parts)
         self._parts = divide(self._shapes.params, len(parts.setup.servers))

@@ -16,7 +16,8 @@ from distopt.cli import main
 from distopt.launchers.inprocess.one_by_one import Single
 from distopt.system import gpus
 from distopt.system.files.npz import read_arrays
-from distopt.testing.gpu import checks, machine
+from distopt.tasks.attention import attend
+from distopt.testing.gpu import attention, checks, machine
 from distopt.testing.gpu.checks import CHECKS, FAILED, PASSED, SKIPPED, find_clashes, verify
 from distopt.testing.gpu.machine import Answer, Failure, Machine
 from distopt.training.evaluation import splits
@@ -48,6 +49,9 @@ class CpuDevices(Machine):
     def find_torch_device(self):
         return "lazy"
 
+    def measure_attention(self):
+        return {"causal": attention.measure_distance(attention.make_cases()["causal"])}
+
     def execute(self, arguments, *, on_cpu):
         needs_collectives = {"launcher.exchange=allreduce", "launcher.actors_per_worker=2"} & {*arguments}
         actors = in_place_of_ray() if "launcher=ray" in arguments and not needs_collectives else nullcontext()
@@ -61,6 +65,7 @@ def verify_before_and_after_damage(folder):
     multiprocessing.current_process().daemon = False  # a sweep starts processes
     here = CpuDevices(folder)
     smaller = {"TRANSFORMER": (*TINY_TRANSFORMER, "evaluate.samples=8"), "EAGER_MODEL": checks.TORCH_MODEL}
+    smaller["PRETRAINING"] = (*smaller["TRANSFORMER"], "model.precision=bf16", "steps=20")
     smaller["DEEP_MODEL"] = checks.TORCH_MODEL  # the lazy device has no batch normalization
     with patch.multiple(checks, **smaller), patch.object(checks, "gpus", PYTORCH_ALONE):
         sound = list(verify(here))
@@ -80,7 +85,9 @@ def test_every_check_passes_on_cpu_devices_and_notices_one_wrong_weight(tmp_path
     assert [result for result in sound if result.status != PASSED] == []
     assert len(sound) == 1 + len(CHECKS)
     assert [result.name for result in sound if result.speedup] == ["transformer"]
-    damaged = [result for result in damaged if result.name != "deep eager model"]  # which compares only losses
+    assert [result.name for result in sound if "tokens/s for " in result.detail] == ["language model"]
+    without_weights = ("deep eager model", "language model", "fused attention")
+    damaged = [result for result in damaged if result.name not in without_weights]
     assert [result.name for result in damaged if result.status != FAILED] == ["GPUs", "CUDA libraries"]
     assert all("differ" in result.detail for result in damaged[2:])
 
@@ -132,6 +139,19 @@ def test_a_planted_fault_fails_its_check(tmp_path, name, fault, detail):
     _, result = verify(CpuDevices(tmp_path, fault), [check for check in CHECKS if check.name == name])
     assert result.status == FAILED
     assert result.detail.startswith(detail)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_sound", [True, False])
+def test_a_kernel_that_forgets_its_mask_fails(tmp_path, monkeypatch, is_sound):
+    def attend_without_mask(q, k, v, mask, **options):
+        return attend(q, k, v, mask if q.dtype == np.float32 or is_sound else None, **options)
+
+    monkeypatch.setattr(attention, "attend", attend_without_mask)
+    distances = {name: attention.measure_distance(case) for name, case in attention.make_cases().items()}
+    monkeypatch.setattr(CpuDevices, "measure_attention", lambda _: distances)
+    _, result = verify(CpuDevices(tmp_path), [check for check in CHECKS if check.name == "fused attention"])
+    assert (result.status, result.detail.startswith("padding: ")) == ((PASSED, False) if is_sound else (FAILED, True))
 
 
 @pytest.mark.slow

@@ -25,6 +25,11 @@ SYNCHRONOUS = (*SMALL, "optimizer=diloco", "workers=2")
 ONE_BY_ONE = ("launcher=sim", "launcher.width=1")
 ON_RAY = ("launcher=ray", "launcher.cpus_per_actor=0.5")
 TRANSFORMER = ("model=gpt", "model.width=256", "dataset=pydoc", "dataset.context=128", "evaluate.samples=32")
+PRETRAINING = (
+    *("model=gpt", "model.precision=bf16", "model.width=768", "model.layers=4", "model.heads=12"),
+    *("dataset=pydoc", "dataset.context=512", "batch_size=16", "steps=100", "evaluate.samples=16"),
+)
+ATTENTION_TOLERANCE = 0.02  # of relative L2 distances; bfloat16 rounds each number by up to 0.004
 TORCH_MODEL = """\
 from torch import nn
 
@@ -125,6 +130,26 @@ def _check_transformer(machine: Machine) -> Finding:
     reference = _simulate_on_cpu(machine, "transformer", overrides)
     finding, speedup = compare(run, reference), reference.info["train_s"] / run.info["train_s"]
     return finding._replace(detail=f"{finding.detail}; trains {speedup:.1f} times as fast", speedup=speedup)
+
+
+def _check_attention(machine: Machine) -> Finding:
+    distances = machine.measure_attention()
+    for name, distance in distances.items():
+        if not distance <= ATTENTION_TOLERANCE:
+            raise Failure(f"{name}: outputs or gradients differ from the plain kernel's by {distance:.1e}")
+    distance = max(distances.values())
+    return Finding(f"outputs and gradients differ from the plain kernel's by {distance:.1e}", distance)
+
+
+def _check_pretraining(machine: Machine) -> Finding:
+    overrides = (*PRETRAINING, "local=adamw", "local.learning_rate=0.0003", "optimizer=sequential", "workers=1")
+    (run,) = machine.train("pretraining", [*overrides, "optimizer.window=20", "evaluate.points=1", *ONE_BY_ONE])
+    first_loss, last_loss = run.columns["loss"][[0, -1]]
+    if not last_loss < first_loss:
+        raise Failure(f"the loss goes from {first_loss:.3g} to {last_loss:.3g}")
+    tokens_per_s = run.summary["samples"] * run.config["dataset"]["context"] / run.info["train_s"]
+    model = f"{run.info['parameters']:,} parameters in bf16 with {run.info['attention_kernel']} attention"
+    return Finding(f"{tokens_per_s:,.0f} tokens/s for {model}")
 
 
 def _check_resume(machine: Machine) -> Finding:
@@ -232,6 +257,8 @@ CHECKS = (
     Check("simulation", _check_simulation),
     Check("vectorized simulation", _check_vectorized),
     Check("transformer", _check_transformer),
+    Check("fused attention", _check_attention),
+    Check("language model", _check_pretraining),
     Check("resume", _check_resume),
     Check("Ray workers", _check_ray),
     Check("replay", _check_replay),

@@ -1,5 +1,6 @@
 """Runs the commands of the GPU checks as a user would: each in a process of its own, on the GPUs or on the CPU."""
 
+import json
 import os
 import signal
 import subprocess
@@ -62,13 +63,20 @@ class Machine:
         command = f"distopt {' '.join(arguments)}"
         raise Failure(f"on the CPU: {reason}" if on_cpu else reason, f"{stdout}{stderr}\nof: {command}")
 
-    def execute(self, arguments: Sequence[str], *, on_cpu: bool) -> Answer:
-        """Run a command of distopt to its end; raises Failure if it has none."""
+    def measure_attention(self) -> dict[str, float]:
+        """Return what the program `attention` finds; raises Failure."""
+        code, stdout, stderr = self.execute(["attention"], on_cpu=False, program="distopt.testing.gpu.attention")
+        if code:
+            raise Failure((stderr.strip().splitlines() or [f"exit code {code}"])[-1], stderr)
+        return dict(json.loads(stdout.splitlines()[-1]))
+
+    def execute(self, arguments: Sequence[str], *, on_cpu: bool, program: str = "distopt") -> Answer:
+        """Run a command of distopt, or one of its modules, to its end; raises Failure if it has none."""
         variables = {name: value for name, value in os.environ.items() if name != "RAY_ADDRESS"}
         if on_cpu:
             variables["JAX_PLATFORMS"] = "cpu"
         with subprocess.Popen(
-            [sys.executable, "-m", "distopt", *arguments],
+            [sys.executable, "-m", program, *arguments],
             cwd=self.folder,
             env=variables,
             stdin=subprocess.DEVNULL,

@@ -1,0 +1,1 @@
+"""Training speed on one GPU, of distopt and of PyTorch scripts for the same work; see `__main__`."""

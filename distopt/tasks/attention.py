@@ -6,6 +6,7 @@ computes them again in its backward pass (T. Dao et al., "FlashAttention", 2022,
 
 import math
 from collections.abc import Callable
+from typing import Any
 
 import jax
 import jax.numpy as jnp
@@ -83,7 +84,7 @@ def _attend_fused(
     return jnp.where(sees_keys.swapaxes(1, 2), found, 0)
 
 
-def _call_cudnn(*operands: jax.Array | None, scale: float | None, is_causal: bool = False) -> jax.Array:
+def _call_cudnn(*operands: Any, scale: float | None, is_causal: bool = False) -> jax.Array:
     """Take queries, keys, values, and perhaps a bias and a mask."""
 
     def call(*operands: jax.Array | None) -> jax.Array:
@@ -95,7 +96,7 @@ def _call_cudnn(*operands: jax.Array | None, scale: float | None, is_causal: boo
     if mesh is None or jax.sharding.get_abstract_mesh().manual_axes:  # as in a pipeline's stage
         return call(*operands)
     # Left to the compiler, the operands might be split along positions or within heads, which the kernel refuses.
-    batch, _, groups, _ = jnp.shape(operands[1])
+    batch, _, groups, _ = operands[1].shape
     by_heads = mesh.axis_names if divides_features and groups % mesh.size == 0 else None
     by_samples = mesh.axis_names if not by_heads and batch % mesh.size == 0 else None
     of_vectors, of_scores = PartitionSpec(by_samples, None, by_heads), PartitionSpec(by_samples, by_heads)
@@ -124,7 +125,7 @@ def _attend_plainly(
     q = q / math.sqrt(q.shape[-1]) if scale is None else q * scale
     scores = jnp.einsum("bhtd,bhsd->bhts", q, k, preferred_element_type=jnp.float32)
     if is_causal:
-        scores = jnp.where(jnp.tri(*scores.shape[-2:], dtype=bool), scores, -jnp.inf)
+        scores = jnp.where(jnp.tri(q.shape[2], k.shape[2], dtype=bool), scores, -jnp.inf)
     if mask is not None:
         scores = jnp.where(mask, scores, -jnp.inf) if mask.dtype == bool else scores + mask
     highest = jax.lax.stop_gradient(scores).max(axis=-1, keepdims=True)

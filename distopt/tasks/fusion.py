@@ -19,7 +19,9 @@ def pick_labels(array: jax.Array, index: jax.Array, axis: int) -> jax.Array:
 
 
 @pick_labels.defjvp
-def _pick_tangents(axis: int, primals: tuple[jax.Array, ...], tangents: tuple[jax.Array, ...]) -> tuple[jax.Array, ...]:
+def _pick_tangents(
+    axis: int, primals: tuple[jax.Array, ...], tangents: tuple[jax.Array, ...]
+) -> tuple[jax.Array, jax.Array]:
     array, index = primals
     is_picked = index == jax.lax.broadcasted_iota(index.dtype, array.shape, axis)
     return pick_labels(array, index, axis), jnp.where(is_picked, tangents[0], 0).sum(axis, keepdims=True)

@@ -56,8 +56,8 @@ def count_gradients(overrides, folder):
 @pytest.mark.parametrize(
     ("overrides", "warm_up"),
     [
-        ("optimizer=diloco workers=2", 1),
-        ("optimizer=synchronous workers=2", 1),
+        ("optimizer=diloco workers=2 launcher.width=1", 1),
+        ("optimizer=synchronous workers=2", 0),
         ("optimizer=diloco workers=9", 0),
         ("optimizer=adag workers=5 cluster=stragglers budget=per_worker", 0),  # a shared one ends amid windows
         ("optimizer=zealous workers=5 cluster=heterogeneous budget=per_worker", 0),

@@ -132,7 +132,7 @@ def of_window(words):
 def test_the_local_steps_of_models(there, words, operation):
     text = there(of_window, words)
     assert f"stablehlo.{operation}" in text
-    assert "optimization_barrier" not in text, "a rewrite for CPUs"
+    assert ("optimization_barrier" in text) == ("gpt" in words), "of `fusion.activate`, and of no rewrite for CPUs"
     assert "lapack" not in text
 
 

@@ -41,7 +41,8 @@ class Layer(nn.Module):
         inwards, outwards = (nn.initializers.normal(s) for s in (SPREAD, SPREAD / math.sqrt(2 * self.layers)))
         drop = nn.Dropout(self.dropout, deterministic=not train)
         y = nn.Dense(3 * width, use_bias=False, kernel_init=inwards)(nn.LayerNorm(NORM_EPSILON, use_bias=False)(x))
-        q, k, v = (part.reshape(*shape[:2], self.heads, -1) for part in jnp.split(y, 3, axis=-1))
+        by_head = y.reshape(*shape[:2], 3, self.heads, -1).transpose(2, 0, 3, 1, 4)  # one copy for the plain kernel
+        q, k, v = (part.swapaxes(1, 2) for part in by_head)
         y = attend(q, k, v, is_causal=True).reshape(x.shape)
         x = x + drop(nn.Dense(width, use_bias=False, kernel_init=outwards)(y), rng=keys[0])
         y = nn.Dense(4 * width, use_bias=False, kernel_init=inwards)(nn.LayerNorm(NORM_EPSILON, use_bias=False)(x))

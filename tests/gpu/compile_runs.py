@@ -80,3 +80,11 @@ def test_a_vectorized_simulation(monkeypatch, capsys):
     _, programs = compile_run(overrides, monkeypatch)
     assert any("jit__take" in each.as_text() for each in programs)
     assert max(map(count_bytes, programs)) <= predict_memory(overrides, capsys)["memory_sim"]
+
+
+def test_no_step_of_a_batch_asks_the_host_whether_to_go_on(monkeypatch):
+    _, programs = compile_run("launcher=sim optimizer=diloco optimizer.window=5 workers=12", monkeypatch)
+    (steps,) = [each.as_text() for each in programs if "jit__take" in each.as_text()]
+    loops = [line for line in steps.splitlines() if " while(" in line]
+    assert any('"known_trip_count":{"n":"5"}' in line for line in loops)
+    assert all("known_trip_count" in line for line in loops)

@@ -105,6 +105,25 @@ def test_small_workers_take_their_steps_in_one_program(monkeypatch):
     assert "tensor<24x46x2x16xbf16>" in str(raised.value), "the queries of all workers"
 
 
+@pytest.mark.parametrize(("steps", "constants"), [(6, {True}), (7, {False}), (2002, {True, False})])
+def test_whole_windows_have_a_constant_length_and_the_result_of_single_ones(monkeypatch, tmp_path, steps, constants):
+    pretend_gpu(monkeypatch)
+    overrides = f"launcher=sim optimizer=diloco optimizer.window=3 workers=2 steps={steps} evaluate.points=1"
+    single = distopt.run(overrides, "launcher.width=1", output=tmp_path)
+    found, ready = set(), Pool._ready
+
+    def record(pool, program, sizes, *arguments):
+        if program is pool._steps.take:
+            found.add(arguments[3].steps is None)
+        return ready(pool, program, sizes, *arguments)
+
+    monkeypatch.setattr(Pool, "_ready", record)
+    batched = distopt.run(overrides, output=tmp_path)
+    assert found == constants
+    assert batched.commits["steps"].tolist() == single.commits["steps"].tolist()
+    assert batched.commits["loss"][:20].tolist() == pytest.approx(single.commits["loss"][:20].tolist(), rel=1e-4)
+
+
 @pytest.mark.parametrize(("share", "recomputes"), [(100, False), (1.01, False), (0.99, True)])
 def test_activations_are_recomputed_only_if_they_do_not_fit(monkeypatch, share, recomputes):
     pretend_gpu(monkeypatch)

@@ -23,7 +23,7 @@ class Batches(NamedTuple):
 
     worker: Any  # int32, shape ()
     first_step: Any  # int32, shape ()
-    steps: Any  # int32, shape (), at most λ; the tail of a budget is a shorter window
+    steps: Any  # int32, shape (), at most λ, and less at the tail of a budget; None: one for each row of `indices`
     indices: Any  # int32, shape (`ProgramSizes.rows`, batch size); rows beyond `steps` are not read
     samples: Any = None  # the samples of these rows, where the device does not keep all of them; leaves (λ, batch, …)
     clock: Any = None  # of the schedule of the local method, see `schedules.Clock`; None without one

@@ -47,6 +47,7 @@ from distopt.trees import tree_bytes
 LEAST = 16  # windows of a batch: so many small ones take little longer than one, and a program for one a second
 COMPILERS = ThreadPoolExecutor(2, thread_name_prefix="compile")
 AT_ONCE = 4  # batches under way for each core: enough that none waits for Python, and more would take memory
+LONG = 2000  # steps of a worker from which its last, shorter window is worth a second compilation
 Request = tuple[int, Itinerary, int]  # of a window: the row of its worker, and its steps
 
 
@@ -81,6 +82,19 @@ def split_exactly(queues: Sequence[list[Any]], most: int) -> Iterator[tuple[list
         size = most if longest >= most else 2 ** (longest.bit_length() - 1)
         yield [item for queue in queues if len(queue) >= size for item in queue[:size]], size
         queues = [queue[size:] if len(queue) >= size else queue for queue in queues]
+
+
+def _find_fixed_steps(experiment: Experiment, devices: int) -> int | None:
+    """Return the length of the windows whose program has it as a constant; None if there are none.
+
+    A GPU asks the host after each step of a loop whether to go on, unless the compiler knows the number of steps.
+    """
+    if jax.default_backend() == "cpu" or devices > 1:
+        return None
+    budget = experiment.budget
+    if budget.worker_steps % budget.window and budget.worker_steps < LONG:
+        return None
+    return budget.window
 
 
 class Pool:
@@ -130,6 +144,7 @@ class Pool:
         self._requests: list[Request] = []
         # Whether windows of other lengths are computed together: where every worker has another one.
         self._varied = on_devices.pads_batches and isinstance(self._rules.worker.steps.until, WhenFree)
+        self._fixed_steps = _find_fixed_steps(experiments[0], devices)
         self._stretches = Stretches(experiments)
         self._served: dict[int, Recorded] = {}
         self._keys = jnp.stack([replica.step_key for replica in replicas])
@@ -325,10 +340,17 @@ class Pool:
         batches: Batches = jax.tree.map(lambda *leaves: np.array(leaves), *[each[i] for i in source.tolist()])
         if not self._varied:
             batches = batches._replace(steps=each[0].steps)
-        given = self._step_numbers, self._select_step_state(self._fleet), rows, batches, self._keys, self._data
-        program = self._ready(self._steps.take, _sizes(batches), *given)
+        taken = self._fix_steps(each[0].steps, batches)
+        given = self._step_numbers, self._select_step_state(self._fleet), rows, taken, self._keys, self._data
+        program = self._ready(self._steps.take, _sizes(taken), *given)
         progress = thread.submit(program, *given) if thread else make_finished_future(program(*given))
         return rows, progress, batches._replace(indices=None, samples=None)
+
+    def _fix_steps(self, steps: int, batches: Batches) -> Batches:
+        """Return a batch of windows with so many steps; if that number is fixed, its shape says it."""
+        if steps != self._fixed_steps:
+            return batches
+        return batches._replace(steps=None, indices=batches.indices[:, :steps])
 
     def _select_step_state(self, fleet: Fleet) -> WorkerState:
         """Return what local steps read of all workers."""
@@ -351,8 +373,9 @@ class Pool:
         one = Itinerary(experiment, 0).next()
         batches: Batches = jax.tree.map(lambda leaf: jax.ShapeDtypeStruct((w, *leaf.shape), leaf.dtype), one)
         batches, rows = batches._replace(steps=jax.ShapeDtypeStruct((w,) * self._varied, np.int32)), batches.worker
-        steps = self._step_numbers, self._select_step_state(fleet), rows, batches, self._keys, data
-        _compile(self._steps.take, _sizes(batches), *steps)
+        taken = jax.eval_shape(partial(self._fix_steps, one.steps), batches)
+        steps = self._step_numbers, self._select_step_state(fleet), rows, taken, self._keys, data
+        _compile(self._steps.take, _sizes(taken), *steps)
         progress = jax.eval_shape(self._steps.take.jitted, *steps)
         ended = batches._replace(indices=None, samples=None)
         updates = min(self._workers // experiment.budget.quorum, experiment.evaluation.every)

@@ -7,8 +7,11 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 from contextlib import suppress
 from multiprocessing.connection import Connection, Pipe
+
+from tqdm import tqdm
 
 from distopt.system import garbage, gpus
 
@@ -53,6 +56,7 @@ def serve() -> None:
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     garbage.look_rarely()
     gpus.withhold()
+    tqdm.set_lock(threading.RLock())  # in place of its semaphore, which `os._exit` would leave behind
     from distopt.models.hf import library
 
     connection, idle_seconds = Connection(int(sys.argv[1])), float(sys.argv[2])

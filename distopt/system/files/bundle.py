@@ -6,8 +6,9 @@ A bundle is imported without `sys.path`, the same on every node, whatever happen
 import ast
 import hashlib
 import importlib
+import multiprocessing
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from importlib.abc import MetaPathFinder, SourceLoader
 from importlib.machinery import ModuleSpec, PathFinder
@@ -171,6 +172,19 @@ def activate(bundle: Bundle) -> None:
         for each in filter(importer.clashes, _importers()):
             forget(each.bundle)
         sys.meta_path.insert(0, importer)
+        multiprocessing.current_process()._config[__name__] = _ActiveBundles()  # type: ignore[attr-defined]
+
+
+class _ActiveBundles:
+    """Activates this process's bundles in a child of `multiprocessing`, which unpickles it before its target."""
+
+    def __reduce__(self) -> tuple[Callable[..., None], tuple[Bundle, ...]]:
+        return _activate_all, tuple(importer.bundle for importer in reversed(_importers()))
+
+
+def _activate_all(*bundles: Bundle) -> None:
+    for bundle in bundles:
+        activate(bundle)
 
 
 def forget(bundle: Bundle) -> None:

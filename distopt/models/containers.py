@@ -3,7 +3,7 @@
 The command line cannot spell a tuple, or an object with attributes, so trials show where a module expects them.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator, MutableMapping
 from contextvars import ContextVar
 from enum import IntEnum
 from typing import Any, NamedTuple
@@ -15,22 +15,48 @@ from distopt.system import randomness
 _read: ContextVar[set[str] | None] = ContextVar("settings whose mappings a plain dict cannot replace", default=None)
 
 
-class Namespace(dict[str, Any]):
-    """A mapping of settings, which can be read as items or as attributes."""
+class Namespace(MutableMapping[str, Any]):
+    """A mapping of settings, which can be read as items or as attributes. Linen would replace a subclass of dict."""
 
-    _setting = "model"  # that holds it
+    def __init__(self, items: Any = (), setting: str = "model") -> None:
+        self._items = dict(items)
+        self._setting = setting  # that holds it
 
     def __getattr__(self, name: str) -> Any:
-        if name in self:
-            self._note_reading()
-            return self[name]
-        if not name.startswith("_"):  # libraries look for their protocols, such as `__deepcopy__`
-            self._note_reading()
-        raise AttributeError(self._describe_absence(name))
+        if name.startswith("_"):  # libraries look for their protocols, such as `__deepcopy__`
+            raise AttributeError(name)
+        self._note_reading()
+        if name not in self._items:
+            raise AttributeError(self._describe_absence(name))
+        return self._items[name]
 
-    def __missing__(self, name: str) -> Any:
-        self._note_reading()  # the error of a dict would have no remedy
-        raise KeyError(self._describe_absence(name))
+    def __getitem__(self, name: str) -> Any:
+        if name not in self._items:
+            self._note_reading()  # the error of a dict would have no remedy
+            raise KeyError(self._describe_absence(name))
+        return self._items[name]
+
+    def __setitem__(self, name: str, value: Any) -> None:
+        self._items[name] = value
+
+    def __delitem__(self, name: str) -> None:
+        del self._items[name]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._items)
+
+    def __len__(self) -> int:
+        return len(self._items)
+
+    def __contains__(self, name: object) -> bool:
+        return name in self._items
+
+    def __repr__(self) -> str:
+        return repr(self._items)
+
+    def get(self, name: str, default: Any = None) -> Any:
+        """Return an entry or a default. A dict can do that too, so it is not noted."""
+        return self._items.get(name, default)
 
     def _describe_absence(self, name: str) -> str:
         return f"its configuration has no {name}; add it, as with {self._setting}.{name}=VALUE"
@@ -65,9 +91,7 @@ class Containers(NamedTuple):
         items = {key: self._convert_mapping(item, f"{setting}.{key}") for key, item in value.items()}
         if self.namespaces is not None and setting not in self.namespaces:
             return items
-        namespace = Namespace(items)
-        namespace._setting = setting
-        return namespace
+        return Namespace(items, setting)
 
 
 PLAIN = Containers()
@@ -101,7 +125,7 @@ def choose_containers(
         # A namespace comes first, because `getattr(mapping, name, default)` would not fail with a dict.
         if progress is Progress.WORKS:
             return Containers(has_tuples) if prefers_plain and not read else containers
-        if dict in given:  # OmegaConf and YAML take no subclass of dict
+        if dict in given:  # OmegaConf and YAML take no other mapping
             containers = Containers(has_tuples, frozenset(read))
             progress, _ = _watch_trial(try_out, containers)
         if progress is Progress.WORKS:

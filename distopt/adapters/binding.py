@@ -5,6 +5,7 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any, NamedTuple
 
 from distopt.errors import listed
+from distopt.system.signatures import read_signature
 from distopt.tasks.fields import TARGETS, Structure
 
 WHOLE = ("batch", "sample", "samples", "example", "examples")  # names of an argument that takes all fields
@@ -38,7 +39,7 @@ class Binding(NamedTuple):
 def parameters(kind: type) -> list[inspect.Parameter]:
     """Return the parameters with which the modules of a class are called."""
     method = getattr(kind, "forward", None) if hasattr(kind, "state_dict") else None
-    return [*inspect.signature(method or kind.__call__).parameters.values()][1:]
+    return [*read_signature(method or kind.__call__).parameters.values()][1:]
 
 
 def bound(kind: type, structure: Structure, supplied: Collection[str]) -> Binding:

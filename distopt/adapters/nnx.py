@@ -1,6 +1,5 @@
 """Make a task from a Flax nnx module."""
 
-import inspect
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -14,6 +13,7 @@ from distopt.adapters.jax_modules import JaxFramework, ModuleFunctions
 from distopt.adapters.losses import UserLoss
 from distopt.records import Kind, Metric
 from distopt.rules import Params
+from distopt.system.signatures import read_signature
 from distopt.tasks import Key, ModelState, Task
 from distopt.tasks.own_loss import fixed_key
 from distopt.trees import is_key
@@ -91,7 +91,7 @@ def _called(module: nnx.Module, x: Any, key: Key, loss: UserLoss | None, *, trai
     offered = flags(train) | {"rngs": nnx.Rngs(jax.random.key(0) if key is None else key)}
     if loss:
         return loss(module, x, jnp, **offered, **keys(offered["rngs"]()))
-    parameters = inspect.signature(module).parameters.values()
+    parameters = read_signature(module).parameters.values()
     needed = [each.name for each in parameters if each.name != "rngs" or each.default is each.empty]
     return module(x, **{name: offered[name] for name in needed if name in offered})
 

@@ -7,6 +7,7 @@ import inspect
 import json
 import os
 import sys
+from annotationlib import Format, get_annotations
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import lru_cache
@@ -83,7 +84,8 @@ def _only_factory(group: str, path: str) -> str:
     }
 
     def group_of(function: Any) -> str | None:
-        used = {*function.__code__.co_names, str(function.__annotations__.get("return")).strip("'>").rpartition(".")[2]}
+        returned = get_annotations(function, format=Format.STRING).get("return", "")
+        used = {*function.__code__.co_names, returned.rpartition(".")[2]}
         # An optimizer may build its own compressor, and a part may compute with optax.
         marked = [each for each in sorted(MARKS, key="local".__eq__) if MARKS[each] & used]
         return marked[0] if marked else group if hasattr(function, "tune") else None

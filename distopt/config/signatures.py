@@ -1,6 +1,5 @@
 """What a YAML file would say of an optimizer, an inner optimizer or another part, read from its function."""
 
-import inspect
 import re
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -17,6 +16,7 @@ from distopt.plugins import parts
 from distopt.rules import DistributedOptimizer, layout
 from distopt.schema.choices import packaged
 from distopt.settings import number, shown
+from distopt.system.signatures import read_signature
 
 WINDOW, WINDOWS = 10, (1, 50, "log")  # as the packaged asynchronous methods have them
 RESERVED = ("name", "tune", "defaults")  # keys of a group's file that are no arguments
@@ -81,7 +81,7 @@ def _part(group: str, name: str) -> dict[str, Any]:
 def _defaults(make: Callable[..., Any], *given: str) -> dict[str, Any]:
     """Return the parameters of a function whose defaults a configuration can hold; the others keep theirs."""
     found: dict[str, Any] = {}
-    for name, each in inspect.signature(make).parameters.items():
+    for name, each in read_signature(make).parameters.items():
         value = MISSING if each.default is each.empty else each.default
         value = value.item() if getattr(value, "shape", None) == () else value
         if each.kind in (each.POSITIONAL_OR_KEYWORD, each.KEYWORD_ONLY) and name not in (*given, *RESERVED):

@@ -8,6 +8,7 @@ from typing import Any
 from distopt import plugins
 from distopt.errors import ConfigError
 from distopt.records import ANALYTIC, Kind
+from distopt.system.signatures import read_signature
 
 WORDS: dict[Kind, str] = {
     "classes": "classification samples",
@@ -75,7 +76,7 @@ def find_loss(settings: Mapping[str, Any]) -> Callable[..., Any] | None:
     if not names_loss(settings):
         return None
     function = plugins.find("models", settings["loss"], "model.loss")
-    if inspect.isclass(function) or not callable(function) or len(inspect.signature(function).parameters) < 2:
+    if inspect.isclass(function) or not callable(function) or len(read_signature(function).parameters) < 2:
         raise ConfigError(
             f"model.loss={settings['loss']}: must be a function `loss(model, batch)` that returns a scalar"
         )

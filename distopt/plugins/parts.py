@@ -1,11 +1,11 @@
 """Parts from the user's code: compressors, aggregation rules, attacks, topologies and schedules."""
 
-import inspect
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from distopt import plugins
 from distopt.system.files.untrusted import reason
+from distopt.system.signatures import read_signature
 
 #: by group, the settings that distopt applies to every part, with their defaults
 COMMON: Mapping[str, Mapping[str, Any]] = {
@@ -48,7 +48,7 @@ def build_part(group: str, settings: Mapping[str, Any], expected: Any, **given: 
         ValueError: it fails, or returns something else; the message has the user's line.
     """
     factory = find_factory(group, settings["name"])
-    signature = inspect.signature(factory)
+    signature = read_signature(factory)
     optional = {key: settings[key] for key in COMMON[group] if key in settings} | given
     arguments = {key: value for key, value in settings.items() if key not in ("name", *COMMON[group])}
     arguments |= {key: value for key, value in optional.items() if key in signature.parameters}

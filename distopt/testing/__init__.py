@@ -9,7 +9,6 @@ It calls the rules one by one, then trains small problems in this process with t
 launcher. It takes some seconds and needs neither Ray nor data.
 """
 
-import inspect
 import pickle
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
@@ -31,6 +30,7 @@ from distopt.optimizers import GIVEN, LAUNCHER_SETTINGS
 from distopt.records import News, Watch
 from distopt.rules import DistributedOptimizer, Message, State, Window
 from distopt.rules.layout import ARGUMENT, NO_LAYOUT
+from distopt.system.signatures import read_signature
 from distopt.testing.rules import (
     CROWD,
     NEIGHBOURS,
@@ -127,7 +127,7 @@ def check(factory: Callable[..., DistributedOptimizer], **settings: Any) -> None
     """
     window = settings.get("window") or WINDOW
     settings = {key: value for key, value in settings.items() if key not in LAUNCHER_SETTINGS}
-    if "window" in inspect.signature(factory).parameters:
+    if "window" in read_signature(factory).parameters:
         settings["window"] = window
     optimizer = _build(factory, settings)
     check_rules(optimizer)
@@ -156,7 +156,7 @@ def check(factory: Callable[..., DistributedOptimizer], **settings: Any) -> None
 def _build(
     factory: Callable[..., DistributedOptimizer], settings: dict[str, Any], n: int = WORKERS
 ) -> DistributedOptimizer:
-    taken = GIVEN & set(inspect.signature(factory).parameters)
+    taken = GIVEN & set(read_signature(factory).parameters)
 
     def build(workers: int) -> DistributedOptimizer:
         given = {"local": elementwise(optax.sgd(LEARNING_RATE)), "workers": workers, ARGUMENT: NO_LAYOUT}

@@ -1,11 +1,11 @@
 """Topologies: which workers exchange with which others, where no server is between them. No JAX."""
 
-import inspect
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from distopt.errors import ConfigError
 from distopt.settings import require_whole
+from distopt.system.signatures import read_signature
 from distopt.topologies.graphs import GRAPHS, from_edges, torus_grid
 from distopt.topologies.topology import Topology
 
@@ -36,7 +36,7 @@ def build(
         raise ConfigError(f"topology.name={name}: no such topology; choose from {NONE}, {', '.join(GRAPHS)}")
     arguments = {key: value for key, value in settings.items() if key != "name"}
     given = {"workers": workers, "seed": seed}
-    arguments |= {key: given[key] for key in given.keys() & inspect.signature(make).parameters.keys()}
+    arguments |= {key: given[key] for key in given.keys() & read_signature(make).parameters.keys()}
     try:
         if workers == 1:
             raise ValueError("one worker has no neighbours; set workers >= 2")
@@ -44,7 +44,7 @@ def build(
         if workers > MOST:
             raise ValueError(f"at most {MOST} workers have a topology")
         require_whole("seed", seed, least=0)
-        inspect.signature(make).bind(**arguments)
+        read_signature(make).bind(**arguments)
         return make(**arguments)
     except (TypeError, ValueError) as error:
         raise ConfigError(f"topology={name} workers={workers}: {error}") from None

@@ -1,7 +1,6 @@
 """Compression of commits: fewer bytes per exchange for any rule that sends deltas, gradients or elastic differences."""
 
 import importlib
-import inspect
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -14,6 +13,7 @@ from distopt.plugins.parts import build_part, is_own
 from distopt.rules import DistributedOptimizer
 from distopt.rules.layout import NO_LAYOUT, Layout
 from distopt.settings import require_number
+from distopt.system.signatures import read_signature
 
 __all__ = ["Compressor", "apply", "build", "compressed", "encodes", "plain", "summable", "warned", "within"]
 
@@ -145,7 +145,7 @@ def build(settings: Mapping[str, Any]) -> Compressor:
     except ModuleNotFoundError, AttributeError:
         raise ValueError(f"name={name}: no such method; see `distopt list compression`") from None
     try:
-        inspect.signature(make).bind(**arguments)
+        read_signature(make).bind(**arguments)
     except TypeError as error:
         raise ValueError(str(error)) from None
     return make(**arguments)

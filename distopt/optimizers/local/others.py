@@ -1,6 +1,5 @@
 """Inner optimizers without a packaged file: those of optax by name, and the user's."""
 
-import inspect
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from typing import Any
@@ -12,6 +11,7 @@ from distopt.errors import ConfigError
 from distopt.optimizers.local.names import Selection, mask
 from distopt.settings import present
 from distopt.system.files.untrusted import reason
+from distopt.system.signatures import read_signature
 
 Maker = Callable[..., optax.GradientTransformation]
 
@@ -37,7 +37,7 @@ def of_optax() -> dict[str, Maker]:
         name: make
         for name, make in sorted((vars(optax.contrib) | vars(optax)).items())
         if name.islower() and callable(make) and not name.startswith(("_", "scale_by", "schedule_free"))
-        if any(each.endswith("learning_rate") for each in inspect.signature(make).parameters)
+        if any(each.endswith("learning_rate") for each in read_signature(make).parameters)
     }
 
 
@@ -57,7 +57,7 @@ def maker(name: str) -> Maker | None:
 
 def parameter(make: Maker, names: Sequence[str]) -> str | None:
     """Return the first of some names that is a parameter of a function."""
-    return next((name for name in names if name in inspect.signature(make).parameters), None)
+    return next((name for name in names if name in read_signature(make).parameters), None)
 
 
 def made(

@@ -42,6 +42,11 @@ def parameters(kind: type) -> list[inspect.Parameter]:
     return [*read_signature(method or kind.__call__).parameters.values()][1:]
 
 
+def find_label_argument(kind: type) -> str | None:
+    """Return the argument with which the modules of a class may get their labels."""
+    return next((each.name for each in parameters(kind)[1:] if each.name in ARGUMENTS), None)
+
+
 def bound(kind: type, structure: Structure, supplied: Collection[str]) -> Binding:
     """Return how the modules of a class get a batch: a mapping by name, and a tuple by position.
 

@@ -71,7 +71,7 @@ class EagerFunctions:
         """Return outputs, state and the ticket of the autograd graph; see `Executor.forward`."""
         shape = self._module.output_shape
         if self._module.loss is None:
-            shape = [*x.shape[: len(shape) - 1], shape[-1]]
+            shape = [*jax.tree.leaves(x)[0].shape[: len(shape) - 1], shape[-1]]
         results = (
             jax.ShapeDtypeStruct(shape, jnp.float32),
             {} if mode == "eval" else state,

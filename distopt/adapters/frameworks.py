@@ -4,6 +4,9 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, NamedTuple, Protocol
 
+import numpy as np
+
+from distopt.adapters.labelling import Differentiate, Labelling
 from distopt.adapters.losses import UserLoss
 from distopt.adapters.settings import DEFAULT, Adapter
 from distopt.records import Kind
@@ -39,6 +42,16 @@ class ModelRequest(NamedTuple):
         """Whether the data have two classes, for which one output is enough."""
         return self.kind == "classes" and self.classes == 2
 
+    def make_pair(self, dtype: str) -> tuple[np.ndarray, np.ndarray]:
+        """Return the inputs and labels with which a module's loss is tried."""
+        assert self.example is not None, "only modules on dense samples get their labels"
+        x, y = self.example.batch[:2]
+        if self.kind == "tokens":
+            return x[:2].astype(np.int64), y[:2].astype(np.int64)
+        if self.kind == "numbers":  # in the domain of any loss
+            y = np.linspace(0.1, 0.6, len(y))
+        return x.astype(dtype), y.astype(np.int64 if self.kind == "classes" else np.float32)
+
     @property
     def is_collated(self) -> bool:
         """Whether batches come from the user's `collate_fn`."""
@@ -62,6 +75,7 @@ class CallConvention:
 
     setup: ModuleSetup
     layout: str | None  # of the samples, a key of `layouts.LAYOUTS`; None if they leave no choice
+    labelling: Labelling | None = None  # of a module that returns logits, and with its labels a loss
 
 
 class Probe(NamedTuple):
@@ -83,6 +97,9 @@ class Framework(Protocol):
 
     def probe_outputs(self, build: BuildModule, convention: CallConvention) -> Probe:
         """Call a module with samples, and raise ValueError unless it returns their logits."""
+
+    def prepare_gradient(self, build: BuildModule) -> Differentiate:
+        """Return the function that calls a module with its labels, and differentiates the loss that it returns."""
 
     def probe_loss(self, build: BuildModule, convention: CallConvention, loss: UserLoss) -> Probe:
         """Call a module through a loss that is bound to the convention."""

@@ -4,6 +4,7 @@ import math
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
+from dataclasses import replace
 from functools import cache, partial
 from pkgutil import resolve_name
 from typing import Any, NamedTuple
@@ -13,6 +14,7 @@ import numpy as np
 from distopt import plugins
 from distopt.adapters import binding, layouts, lightning
 from distopt.adapters.frameworks import PYTORCH, CallConvention, Framework, ModelRequest, ModuleSetup, Probe
+from distopt.adapters.labelling import Labelling, choose_labelling
 from distopt.adapters.losses import NoLossError, UnbuiltError
 from distopt.errors import listed
 from distopt.models.arguments import UNAMBIGUOUS, Builder
@@ -25,8 +27,6 @@ from distopt.system.files.untrusted import reason
 from distopt.system.torch_version import describe_outdated_torch
 from distopt.tasks import Task
 from distopt.tasks.converted import Converted
-
-UNUSED_ARGUMENT = "unused argument"  # the note of a module that could take the labels
 
 
 class ProbeFailure(NamedTuple):
@@ -62,8 +62,7 @@ def adapt_module(name: str, module: UserModule, request: ModelRequest) -> Task |
         framework: Framework = resolve_name(module.framework)(request)
         conventions = list_conventions(module, request, framework.has_channels_first)
         result = probe_conventions(framework, module, conventions)
-        notes = _describe_convention(result) | _describe_unused_argument(result, module)
-        return result.model.noting(*_list_warnings(result, module, request), **notes)
+        return result.model.noting(*_list_warnings(result, module, request), **_describe_convention(result))
 
 
 def _choose_containers(module: UserModule, request: ModelRequest) -> Containers:
@@ -91,7 +90,7 @@ def _try_containers(module: UserModule, request: ModelRequest, containers: Conta
         with suppress(Exception):  # code of others may fail in any way
             builder = module.bind_arguments(convention.setup)
             watched = builder._replace(build=partial(construct, builder))
-            _probe_convention(framework, watched, convention)
+            _probe_convention(framework, module, watched, convention)
             return Progress.WORKS
     return progress
 
@@ -131,7 +130,7 @@ def probe_conventions(framework: Framework, module: UserModule, conventions: Seq
             with explaining_process_group(), seeding:
                 if convention in probes:
                     return ProbeResult(probes[convention].adapt(), convention, builder, failures)
-                probes[convention] = _probe_convention(framework, builder, convention)
+                probes[convention] = _probe_convention(framework, module, builder, convention)
         except Exception as error:  # code of others may fail in any way
             if convention in probes and not isinstance(error, ValueError | TypeError | ProcessGroupError):
                 raise
@@ -141,11 +140,46 @@ def probe_conventions(framework: Framework, module: UserModule, conventions: Seq
     raise ValueError(_choose_message(failures, framework.request))
 
 
-def _probe_convention(framework: Framework, builder: Builder, convention: CallConvention) -> Probe:
+def _probe_convention(framework: Framework, module: UserModule, builder: Builder, convention: CallConvention) -> Probe:
+    request = framework.request
+    passes_labels = request.adapter.passes_labels and request.example is not None
+    argument = binding.find_label_argument(module.module_type) if passes_labels else None
     if convention.setup.loss is None:
+        if argument:
+            return _probe_with_labels(framework, builder, convention, argument, module.module_type.__name__)
         return framework.probe_outputs(builder.build, convention)
     loss = convention.setup.loss.bind_format(convention.layout)
+    if argument and request.kind == "tokens" and not (loss.function or loss.structure.unchanged):
+        labelling = _find_labelling(framework, builder, convention, argument)
+        loss = replace(loss, labelling=labelling) if labelling and labelling.feed != "targets" else loss
     return framework.probe_loss(builder.build, convention, loss)
+
+
+def _probe_with_labels(
+    framework: Framework, builder: Builder, convention: CallConvention, argument: str, name: str
+) -> Probe:
+    """Probe a module that returns logits, and has an argument for labels. If it then returns a loss, that trains."""
+    try:
+        labelling = _find_labelling(framework, builder, convention, argument)
+    except Exception as error:  # code of others may fail in any way
+        fault = f"it fails with its argument {argument} ({reason(error)}){plugins.line_of(error)}, so its own loss "
+        fault += f"cannot train; fix that, or {binding.FUNCTION}"
+        failed = framework.probe_outputs(builder.build, convention)
+        return failed._replace(adapt=lambda: failed.adapt().with_faults(fault))
+    probe = framework.probe_outputs(builder.build, replace(convention, labelling=labelling))
+    if labelling:
+        return probe._replace(adapt=lambda: probe.adapt().noting(minimizes=f"the loss of {labelling}"))
+    warning = f"{name}: with its argument {argument} it returns no loss, so it is called without; to use that, "
+    return probe._replace(adapt=lambda: probe.adapt().noting(warning + binding.FUNCTION))
+
+
+def _find_labelling(
+    framework: Framework, builder: Builder, convention: CallConvention, argument: str
+) -> Labelling | None:
+    request = framework.request
+    x, y = request.make_pair(convention.setup.dtype)
+    x = layouts.LAYOUTS[convention.layout or layouts.SAME](x, np)
+    return choose_labelling(argument, framework.prepare_gradient(builder.build), x, y, request.kind, request.classes)
 
 
 def _record_failure(
@@ -275,14 +309,3 @@ def _list_warnings(result: ProbeResult, module: UserModule, request: ModelReques
         problem = _explain_setup(of_other_setup, request)
         return [f"{name}: evaluations use training_step; with validation_step {problem}"]
     return []
-
-
-def _describe_unused_argument(result: ProbeResult, module: UserModule) -> dict[str, str]:
-    """Return a note if a module has an argument for labels, and gets none."""
-    is_from_transformers = module.module_type.__module__.startswith("transformers.")  # whose loss is distopt's
-    if result.convention.setup.loss or is_from_transformers:
-        return {}
-    for parameter in binding.parameters(module.module_type)[1:]:
-        if parameter.name in binding.ARGUMENTS:
-            return {UNUSED_ARGUMENT: parameter.name}
-    return {}

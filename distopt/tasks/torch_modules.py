@@ -73,6 +73,7 @@ class TorchModule:
     faults: Sequence[str] = ()
     synchronized_layers: Sequence[str] = ()  # that would share their statistics with other workers under DDP
     has_router_loss: bool = False  # its outputs have one more class, whose entries are a term of the objective
+    takes_labels: bool = False  # it gets pairs (x, y), and the entries of one more class are the loss that it returns
 
 
 @dataclass(frozen=True, kw_only=True)

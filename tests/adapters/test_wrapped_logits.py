@@ -61,4 +61,4 @@ def test_other_outputs_of_a_language_model_are_refused_with_their_cause(how, cau
 def test_a_classifier_whose_loss_needs_labels_still_gets_them():
     example = Example.of(Structure.usual((8,), 5, "classes"))
     task = models.build({"name": f"{__name__}:Hinge"}, (8,), 5, example=example)
-    assert dict(task.notes)["loss"] == "model(batch[0], batch[1])"
+    assert dict(task.notes)["minimizes"] == "the loss of model(x, y=y)"

@@ -122,21 +122,3 @@ def test_micro_batches_are_verified_in_training_mode_despite_dropout(loss, execu
         ask("dropping", f"model.loss={__name__}:{loss} adapter.execution={execution} micro_batch_size=2")
     )
     assert ["in training mode" in fault for fault in faults] == [True] * is_refused
-
-
-class Labelled(nn.Sequential):
-    def __init__(self, smoothing=0.0):
-        super().__init__(nn.Flatten(), nn.Dropout(0.1), nn.Linear(64, 10))
-        self.smoothing = smoothing
-
-    def forward(self, x, targets=None):
-        logits = super().forward(x)
-        return logits, None if targets is None else cross_entropy(logits, targets, label_smoothing=self.smoothing)
-
-
-@pytest.mark.slow
-def test_an_argument_for_labels_is_a_fault_only_if_its_loss_differs():
-    request = f"launcher=sim model={__name__}:Labelled"
-    assert list_doubts(request) == []
-    (fault,) = list_faults(f"{request} model.smoothing=0.1 adapter.execution=eager")
-    assert "argument targets is not used, and differs" in fault

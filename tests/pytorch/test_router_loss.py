@@ -32,7 +32,7 @@ def test_a_step_equals_that_of_transformers(execution, parts, tmp_path):
     model = make_model()
     rows = Itinerary(experiment, 0).next().indices[0]
     for blocks in torch.tensor(np.asarray(experiment.problem.dataset.train[0][rows], np.int64)).chunk(parts):
-        outputs = model(blocks[:, :-1], labels=blocks[:, :-1], shift_labels=blocks[:, 1:].contiguous())
+        outputs = model(blocks, labels=blocks)
         (outputs.loss / parts).backward()
     for name, parameter in model.named_parameters():
         np.testing.assert_allclose(run.params[name], (parameter - parameter.grad).detach(), atol=1e-5, err_msg=name)

@@ -105,6 +105,12 @@ def list_leaves(wrapped: Wrapped, x: Any) -> list[torch.Tensor]:
         return collect_leaves(wrapped(jax.tree.map(torch.clone, x)))
 
 
+def collect_training_nodes(wrapped: Wrapped, x: Any) -> set[Any]:
+    """Return the autograd graph of a pass in training mode."""
+    with _running(wrapped, {}, training=True), torch.enable_grad():
+        return _collect_nodes(wrapped(jax.tree.map(torch.clone, x)).grad_fn)
+
+
 def collect_leaves(outputs: torch.Tensor) -> list[torch.Tensor]:
     """Return the tensors that a backward pass from some outputs would give a gradient."""
     return [node.variable for node in _collect_nodes(outputs.grad_fn) if hasattr(node, "variable")]

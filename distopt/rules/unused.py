@@ -28,7 +28,7 @@ class OptionalParams(NamedTuple):
 def skip_unused(method: optax.GradientTransformation, optional: OptionalParams) -> optax.GradientTransformation:
     """Return an inner optimizer that leaves some parameters alone in the steps that do not use them.
 
-    Its state has the same form. So a count of steps, as in Adam's bias correction, is still that of all parameters.
+    Its state has the same form. What that holds under a parameter's name rests, and all else advances.
     """
     inner = optax.with_extra_args_support(method)
 

@@ -18,6 +18,7 @@ from distopt.optimizers.robust import attackers
 from distopt.records import News, Watch
 from distopt.runner.display import Display, RunProgress
 from distopt.runner.kept import ActiveRun
+from distopt.runner.late_changes import make_room
 from distopt.runner.preparation import BuiltRun, build_runs, check, take_devices, validate_run
 from distopt.runner.resume import earlier_attempt, kept_code
 from distopt.runner.shares import TimeShares
@@ -114,6 +115,9 @@ def run_together(
     garbage.look_if_grown(lambda: sum(array.nbytes for array in jax.live_arrays()))
     if early_stop and early_stop.cause is Cause.ABORT and not interrupt.listens:
         raise KeyboardInterrupt
+    for index, active in enumerate(runs):
+        if again := make_room(active.experiment.config, results[index].folder, results[index].info.get("reason")):
+            (results[index],) = run_together([again], console, Watch(), interrupt=interrupt, said=said)
     return results
 
 

@@ -4,6 +4,8 @@ import jax
 import numpy as np
 import optax
 import pytest
+import torch
+import yaml
 from safetensors.numpy import load_file
 
 import distopt
@@ -11,6 +13,7 @@ from distopt import cli
 from distopt.adapters.pytorch import side_effects
 from distopt.adapters.pytorch.modules import Wrapped
 from distopt.config import compose, validate
+from distopt.datasets.sampler import Sampler
 from distopt.errors import ConfigError
 from distopt.migrations.checkpoints import UPGRADED
 from distopt.optimizers.parts.carried import Held, carrying
@@ -19,6 +22,7 @@ from distopt.optimizers.synchronous import synchronous
 from distopt.rules import Commits, Statistic
 from distopt.rules.unused import USED_ZERO, OptionalParams, skip_unused
 from distopt.runs import checkpoints
+from distopt.system.late_changes import LateChangeError
 from distopt.tasks.converted import Inputs
 from distopt.training.building import build
 from distopt.training.pipeline.trial import trial_commit
@@ -36,6 +40,10 @@ def build_late(model, more="", **stored):
     return build(validate(compose(list_overrides(model, more))) | stored)
 
 
+def spell_room(change):
+    return f"adapter.late_changes=[{change}]"
+
+
 def take_steps(experiment, count, size=8):
     """Return the state after some forward passes in training mode."""
     converted, (params, state) = experiment.problem.model.converted, split_weights(experiment)
@@ -47,22 +55,30 @@ def take_steps(experiment, count, size=8):
 
 
 @pytest.mark.parametrize(
-    ("how", "told"),
+    ("how", "change"),
     [
-        ("unfreezes", "changes requires_grad of 2.bias"),
-        ("freezes", "changes requires_grad of 0.bias"),
-        ("writes", "changes the values of 0.weight"),
-        ("writes_frozen", "changes the values of 2.bias"),
-        ("writes_attribute", "writes to gain"),
-        ("switches", "changes phase, and reads it later"),
-        ("builds", "builds extra"),
+        ("unfreezes", "2.bias:toggled"),
+        ("freezes", "0.bias:toggled"),
+        ("writes", "0.weight:changed"),
+        ("writes_frozen", "2.bias:changed"),
+        ("writes_attribute", "gain:changed"),
     ],
 )
-def test_a_change_that_no_rehearsal_finds_fails_in_its_step(how, told):
+def test_a_step_names_the_room_that_it_needs(how, change):
     experiment = build_late("Surprising", f"model.how={how}")
     assert take_steps(experiment, 20)["steps"] == 20
-    with pytest.raises(ValueError, match=f"{told}.*conversion_check=warn"):
+    with pytest.raises(LateChangeError) as raised:
         take_steps(experiment, 21)
+    assert raised.value.changes[0] == change
+    assert take_steps(build_late("Surprising", f"model.how={how} {spell_room(change)}"), 22)["steps"] == 22
+
+
+@pytest.mark.parametrize(
+    ("how", "told"), [("switches", "changes phase, and reads it later"), ("builds", "builds extra")]
+)
+def test_a_change_for_which_there_can_be_no_room_fails_in_its_step(how, told):
+    with pytest.raises(ValueError, match=f"{told}.*conversion_check=warn"):
+        take_steps(build_late("Surprising", f"model.how={how}"), 21)
 
 
 @pytest.mark.slow
@@ -81,11 +97,9 @@ def test_state_that_commits_do_not_carry_may_change_only_if_evaluation_ignores_i
     assert experiment.method.optimizer.carried is None, "constant buffers are not sent"
     with pytest.raises(ValueError, match="changes shift, which evaluations would not get"):
         take_steps(experiment, 1, size=5)
-
-
-def test_a_layer_that_is_built_late_is_refused_before_training():
-    with pytest.raises(ConfigError, match="builds extra in training; do that in its constructor"):
-        build_late("Growing")
+    experiment = build_late("Outlying", f"model.is_read=true {spell_room('shift:learnt')}")
+    assert take_steps(experiment, 1, size=5)["shift"][0] == 1
+    assert [statistic.name for statistic in experiment.method.optimizer.statistics] == ["shift"]
 
 
 @pytest.mark.parametrize(("where", "told"), [("class", "Hiding.calls"), ("closure", "calls"), ("helper", "CALLS")])
@@ -98,9 +112,11 @@ def test_a_count_outside_the_module_prevents_a_conversion(where, told):
 @pytest.mark.parametrize("launcher", ["sim", threads("ray")])
 def test_workers_unfreeze_at_their_own_steps_and_the_run_replays(launcher, tmp_path, capsys):
     more = f"launcher={launcher} optimizer=averaging optimizer.window=6 workers=2 evaluate.points=1 local=adamw"
-    initial = build_late("Unfreezing").problem.weights["0.weight"]
+    initial = build_late("Unfreezing").problem.model.converted.frozen["0.weight"]
     before, after = (distopt.run(list_overrides("Unfreezing", f"{more} steps={n}"), output=tmp_path) for n in (18, 24))
-    np.testing.assert_array_equal(before.params["0.weight"], initial)
+    assert "0.weight" not in before.params
+    assert (after.status, len(after.info["resumed"]), after.commits["steps"].sum()) == ("done", 1, 48)
+    assert {*tmp_path.iterdir()} == {before.folder, after.folder}
     assert np.abs(after.params["0.weight"] - initial).max() > 1e-3
     assert cli.main(["replay", str(after.folder)]) == 0
     assert "identical" in capsys.readouterr().out
@@ -147,6 +163,50 @@ def test_compression_leaves_only_the_unused_parameters_alone(tmp_path):
 def test_a_server_without_names_is_refused(model, told):
     with pytest.raises(ConfigError, match=f"{told}.*launcher.servers=1"):
         build_late(model, "launcher=ray launcher.servers=2 optimizer=synchronous local=adamw local.weight_decay=0.1")
+
+
+@pytest.mark.slow
+@pytest.mark.threads
+def test_such_a_server_is_also_refused_for_a_late_change(tmp_path):
+    more = "launcher=ray launcher.servers=2 workers=2 optimizer=synchronous steps=20"
+    with pytest.raises(ConfigError, match=r"changes 0.weight.*launcher.servers=1"):
+        distopt.run(list_overrides("Pruning", more), output=tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("method", ["optimizer=synchronous", "optimizer=sequential optimizer.window=10"])
+def test_adam_counts_the_steps_of_an_unfrozen_layer_as_pytorch_does(method, tmp_path):
+    more = f"{method} workers=1 steps=30 evaluate.points=1 local=adamw local.learning_rate=0.01 local.weight_decay=0.1"
+    run, experiment = distopt.run(list_overrides("Unfreezing", more), output=tmp_path), build_late("Unfreezing", more)
+    torch.manual_seed(0)
+    model = late.Unfreezing()
+    adam = torch.optim.AdamW(model.parameters(), 0.01, weight_decay=0.1)
+    for rows in Sampler(experiment.problem.shards[0], 8, 0, 0).batches(0, 30):
+        adam.zero_grad()
+        x, y = (torch.tensor(part[rows]) for part in experiment.problem.dataset.train)
+        dynamic.cross_entropy(model, (x, y.long())).backward()
+        adam.step()
+    for name, parameter in model.named_parameters():
+        np.testing.assert_allclose(run.params[name], parameter.detach(), atol=1e-5, err_msg=name)
+
+
+@pytest.mark.slow
+def test_a_run_that_found_its_late_changes_in_advance_still_opens(tmp_path):
+    more = "workers=1 steps=24 evaluate.points=1"
+    run = distopt.run(list_overrides("Unfreezing", more), output=tmp_path)
+    samples = np.ones((2, 6), np.float32)
+    expected = run.predict_proba(samples)
+    stored = yaml.safe_load((run.folder / "config.yaml").read_text())
+    del stored["adapter"]["late_changes"]
+    (run.folder / "config.yaml").write_text(yaml.safe_dump(stored))
+    np.testing.assert_array_equal(distopt.load(run.folder, trust_code=True).predict_proba(samples), expected)
+    continued = distopt.run(list_overrides("Unfreezing", f"{more} init_from={run.folder}"), output=tmp_path)
+    assert continued.evals["loss"].iloc[0] < run.evals["loss"].iloc[0]
+
+
+def test_an_earlier_checkpoint_gives_each_array_its_shared_count():
+    like = {"local": optax.ScaleByAdamState({"0.bias": np.int32(0)}, {}, {})}
+    assert checkpoints.unpack(like, {"local/count": np.array(7, np.int32)})["local"].count == {"0.bias": 7}
 
 
 @pytest.mark.slow

@@ -23,8 +23,10 @@ from distopt.adapters.pytorch.guard import FLAGS, Expectations, Guard, LostChang
 from distopt.adapters.pytorch.modules import Wrapped, held, to_numpy
 from distopt.adapters.pytorch.observer import Observer
 from distopt.adapters.pytorch.variables import list_variables
+from distopt.errors import listed
 from distopt.rules.unused import USED_ZERO
 from distopt.system import randomness
+from distopt.system.late_changes import CHANGED, FRACTION, LateChangeError
 from distopt.system.terminal import say
 from distopt.tasks.converted import Arrays, Inputs, Mode, Placement
 from distopt.tasks.parameter_writes import list_writes
@@ -135,6 +137,9 @@ class Executor:
             if outputs.requires_grad:
                 with self._isolated(inputs.seed, BACKWARD), self._wrapped.keep_on_device():
                     outputs.backward(torch.tensor(cotangent, dtype=outputs.dtype, device=outputs.device))
+            if self._guard:
+                missing = [name for name in inputs.params if self._variables[name].value.grad is None]
+                self._guard.verify_gradients(missing)
             gradients = {}
             for name in inputs.params:
                 parameter = self._variables[name].value
@@ -201,11 +206,15 @@ class Executor:
             attributes["training"] = is_training and may_train
 
     def _require_constants(self) -> None:
-        """Raise ValueError if the module has changed what all workers share."""
+        """Raise LateChangeError if the module has changed what all workers share."""
+        changed = []
         for name, (tensor, version) in self._constants.items():
             variable = self._variables[name]
             if tensor._version != version or not (variable.value is tensor or variable.is_cache):
-                raise ValueError(f"the module changes {name}, which was constant before training, and so is shared")
+                changed.append(name)
+        if changed:
+            cause = f"changes {listed(changed, 3)}, which was constant before training, and so is shared"
+            raise LateChangeError(cause, [name + CHANGED for name in changed])
 
     def _read_state(self, inputs: Inputs) -> Arrays:
         state = {name: self._read_variable(name, inputs.state[name]) for name in self._state}
@@ -218,7 +227,7 @@ class Executor:
     def _read_variable(self, name: str, before: np.ndarray) -> np.ndarray:
         after = self._variables[name].read()
         if after.dtype.kind == "f" and before.dtype.kind != "f" and (after % 1).any():
-            raise ValueError(f"the module makes a fraction of the integer {name}; let it start as a float")
+            raise LateChangeError(f"makes a fraction of the integer {name}", [name + FRACTION])
         if after.shape == before.shape:
             return after
         if self._variables[name].is_cache:  # which the next call fills again

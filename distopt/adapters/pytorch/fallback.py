@@ -1,11 +1,12 @@
 """Prepares a module for eager execution: trial calls show which state it keeps, what it costs, and its layout.
 
-A trial cannot reach every branch. So all parameters that require a gradient train, all small buffers are state, and a
-`rehearsal` looks further ahead. The same `Observer` then watches every step of the run.
+A trial cannot reach every branch. So all parameters that require a gradient train, and all small buffers are state.
+The same `Observer` then watches every step of the run, which starts again if it needs room for more.
 """
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 import jax
@@ -14,13 +15,12 @@ import torch
 from torch.nn.attention import SDPBackend, sdpa_kernel
 
 from distopt import plugins
-from distopt.adapters.pytorch import side_effects, user_code
+from distopt.adapters.pytorch import eager, side_effects
 from distopt.adapters.pytorch.executor import FORWARD, Executor, without_compiler
 from distopt.adapters.pytorch.float16 import Float16Watch
 from distopt.adapters.pytorch.guard import FLAGS, Expectations, are_close
 from distopt.adapters.pytorch.modules import NO_GRADIENT, Wrapped, to_numpy
 from distopt.adapters.pytorch.observer import Observer
-from distopt.adapters.pytorch.rehearsal import Observed, Rehearsal
 from distopt.adapters.pytorch.sketch import sketch_layout
 from distopt.adapters.pytorch.survey import Survey
 from distopt.adapters.pytorch.variables import Variable, is_assigned, is_variable, list_assigned, list_variables
@@ -28,6 +28,7 @@ from distopt.errors import listed
 from distopt.plugins.process_group import refuse_process_group
 from distopt.system import randomness
 from distopt.system.files.untrusted import reason
+from distopt.system.late_changes import CHANGED, FRACTION, IDLE, LEARNT, TOGGLED, select_names
 from distopt.system.torch_devices import keep_on_cpu
 from distopt.tasks.converted import Arrays, Inputs
 from distopt.tasks.parameter_writes import name_write
@@ -51,13 +52,31 @@ class _ForwardPass(NamedTuple):
     is_random: bool
 
 
+@dataclass
+class _Observed:
+    """What passes in training mode have done, by name."""
+
+    touched: set[str] = field(default_factory=set)  # written or assigned, even if the values are the same as before
+    toggled: set[str] = field(default_factory=set)  # parameters whose `requires_grad` has changed
+    built: set[str] = field(default_factory=set)  # new parameters, or their layers
+    idle: set[str] = field(default_factory=set)  # parameters that some pass has not used
+
+    def note_pass(self, observer: Observer, wrapped: Wrapped, outputs: torch.Tensor) -> None:
+        changes = observer.find_changes()
+        self.touched.update(changes.written, changes.assigned)
+        self.toggled.update(changes.toggled)
+        self.built.update(changes.built)
+        used = {id(leaf) for leaf in eager.collect_leaves(outputs)}
+        self.idle.update(name for name, parameter in wrapped.module.named_parameters() if id(parameter) not in used)
+
+
 class Trial:
     """Runs a module as a script would, and then as workers will. Raises ValueError if it fails.
 
     Args:
         build: returns the module, always with the same weights.
         x: a batch.
-        rehearses: whether to make room for writes to parameters, and for what changes only later.
+        room: the late changes that earlier attempts have shown; None: it gets no room, nor for writes to parameters.
 
     Attributes:
         arrays: the initial parameters, buffers and state.
@@ -69,7 +88,7 @@ class Trial:
         faults: for which a run is refused.
     """
 
-    def __init__(self, build: Callable[[], Wrapped], x: Any, *, rehearses: bool = True) -> None:
+    def __init__(self, build: Callable[[], Wrapped], x: Any, room: Sequence[str] | None = ()) -> None:
         self._build, self._x = build, x
         self._wrapped = wrapped = build()
         self._generators = side_effects.list_generators(wrapped)
@@ -82,8 +101,7 @@ class Trial:
         self.arrays = {name: variable.read() for name, variable in variables.items() if _fits_array(variable)}
 
         flags = {name: parameter.requires_grad for name, parameter in wrapped.module.named_parameters()}
-        functions, observed = user_code.list_functions(wrapped), Observed()
-        self._named = user_code.list_names(*functions)
+        observed = _Observed()
         self.warnings: list[str] = []
         self.state: list[str] = []
 
@@ -98,42 +116,35 @@ class Trial:
         self._differences = self._choose_state([name for name in changed if name not in self.trained])
         counters = [name for name in self.state if name in changed and self._is_counter(name)]
         self.records: dict[str, np.ndarray] = {}
-        if rehearses:
-            with watch:
-                rehearsal = Rehearsal(build, functions, self._rehearse_step, self.arrays, observed)
-                rehearsal.run(x, counters, may_branch=self._train_pass.survey.may_branch)
-            self._make_room(observed, flags, changed)
+        added = [] if room is None else self._make_room(observed, room, flags, changed)
         self.faults = watch.faults
         if observed.built:
             self.faults.append(f"it builds {listed(sorted(observed.built), 3)} in training; do that in its constructor")
             self._differences = []  # which follow from that
 
         self._statistics = [name for name in self.state if self._is_statistic(name)]
-        learnable = [name for name in self.state if self._is_learnable(name)]
-        touched = {*changed, *observed.written, *observed.assigned}
+        read_in_evaluation = select_names(room or (), LEARNT)
+        learnable = [name for name in self.state if self._is_learnable(name) or name in read_in_evaluation]
+        touched = {*changed, *observed.touched, *added, *read_in_evaluation}
         private = {name for name in learnable if not (counters or name in touched or is_assigned(wrapped.module, name))}
         self._learnt = [name for name in learnable if name not in private]
-        self._idle = [name for name in self.trained if name in observed.idle]
-        self.expected = Expectations(private, {*changed} - {*self.state}, user_code.may_write_to_data(*functions))
+        idle = {*observed.idle, *observed.toggled, *select_names(room or (), IDLE)}
+        self._idle = [name for name in self.trained if name in idle]
+        private |= {name for name in self.state if name not in (*self._learnt, *self._statistics)}
+        self.expected = Expectations(private, {*changed} - {*self.state}, bool(self._idle), room)
         with self._running(SEEDS[0], training=True), _without_fused_kernels():
             self._layout = sketch_layout(wrapped, x, self.trained)
         kept = {*self.trained, *self.state}
         self.arrays = {name: a for name, a in self.arrays.items() if name in kept or not variables[name].is_attribute}
 
-    def _observe_steps(self, observed: Observed) -> list[np.ndarray]:
+    def _observe_steps(self, observed: _Observed) -> list[np.ndarray]:
         """Take the first steps of a script, and return their outputs."""
         observer, outputs = Observer(self._wrapped.module), []
         for batch, seed in zip(self._batches, SEEDS, strict=True):
             with self._running(seed, training=True):
                 output = self._wrapped(jax.tree.map(torch.tensor, batch))
-            observed.note(observer)
-            observed.note_gradients(self._wrapped, output)
+            observed.note_pass(observer, self._wrapped, output)
             outputs.append(to_numpy(output.detach()))
-        return outputs
-
-    def _rehearse_step(self, wrapped: Wrapped, x: Any, number: int) -> torch.Tensor:
-        with self._running(SEEDS[0] + number, training=True):
-            outputs: torch.Tensor = wrapped.train()(jax.tree.map(torch.clone, x))
         return outputs
 
     def _is_counter(self, name: str) -> bool:
@@ -141,20 +152,26 @@ class Trial:
         value = self._variables[name].read()
         return value.size == 1 and value.dtype.kind != "b" and value.item() % 1 == 0 and self._is_learnable(name)
 
-    def _make_room(self, observed: Observed, flags: dict[str, bool], changed: list[str]) -> None:
-        """Train the parameters that get unfrozen, and extend the state by all else that was observed to change."""
+    def _make_room(
+        self, observed: _Observed, room: Sequence[str], flags: dict[str, bool], changed: list[str]
+    ) -> list[str]:
+        """Train the parameters that get unfrozen, extend the state by all else that changes, and return that."""
+        observed.toggled.update(name for name in select_names(room, TOGGLED) if name in flags)
         self.trained = [name for name, flag in flags.items() if flag or name in observed.toggled]
         self.state = [name for name in self.state if name not in self.trained]
-        for name in [name for name in self.arrays if name in observed.late and name not in self.trained]:
-            if name not in (*self.state, *changed) and np.isfinite(self.arrays[name]).all():
-                self.state.append(name)
-            if name in self.state and observed.late[name].kind == "f":  # an integer may continue as a float
-                self.arrays[name] = self.arrays[name].astype(observed.late[name])
+        late = select_names(room, CHANGED)
+        lacking = [name for name in self.arrays if name in late and name not in (*self.trained, *self.state)]
+        added = [name for name in lacking if np.isfinite(self.arrays[name]).all()]
+        self.state += added
+        for name in select_names(room, FRACTION):
+            if name in self.state:
+                self.arrays[name] = self.arrays[name].astype(np.float32)
         for name in self.trained:
-            if name in changed or name in observed.written or name in observed.assigned:
+            if name in changed or name in observed.touched or name in late:
                 self.records[name_write(name)] = np.zeros_like(self.arrays[name])
         if observed.toggled:
             self.records[FLAGS] = np.array([flags[name] for name in sorted(self.trained)])
+        return added
 
     def describe_module(self, data: DataSignature, arrays: ArrayIndex, obstacle: str | None) -> EagerModule:
         """Return what the trial has shown."""
@@ -233,8 +250,7 @@ class Trial:
 
     def _is_learnable(self, name: str) -> bool:
         """Return whether a variable is anything but what batch normalization keeps for itself."""
-        is_own_count = self._is_of_norm(name, BATCHES) and BATCHES not in self._named
-        return not (self._is_statistic(name) or is_own_count)
+        return not (self._is_statistic(name) or self._is_of_norm(name, BATCHES))
 
     def _choose_state(self, changed: list[str]) -> list[str]:
         """Set `state`, so that separate calls give what consecutive ones did; return what keeps them from it."""

@@ -1,15 +1,17 @@
-"""Ends a run at the step in which its module makes a change that the run would lose."""
+"""Stops a run at the step in which its module makes a change for which the run has no room."""
 
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple
 
 import numpy as np
+import torch
 
 from distopt.adapters.pytorch.observer import Changes
 from distopt.adapters.pytorch.side_effects import another
-from distopt.adapters.pytorch.variables import Variable
+from distopt.adapters.pytorch.variables import Variable, is_variable
 from distopt.errors import listed
+from distopt.system.late_changes import CHANGED, FRACTION, IDLE, LEARNT, TOGGLED, LateChangeError
 from distopt.tasks.converted import Arrays, Inputs, Mode
 from distopt.tasks.parameter_writes import name_write
 
@@ -22,7 +24,7 @@ Replay = Callable[..., np.ndarray | None]
 
 
 class LostChangeError(ValueError):
-    """A step has changed something for which the run has no room."""
+    """A step has changed something for which the run can have no room."""
 
     def __init__(self, cause: str, remedy: str) -> None:
         super().__init__(f"in a training step the module {cause}; {remedy}")
@@ -33,7 +35,8 @@ class Expectations(NamedTuple):
 
     private: Collection[str] = ()  # the state that evaluations do not get, and that is no running statistic
     scratch: Collection[str] = ()  # tensors that steps overwrite, although they are no state
-    uses_data: bool = False  # its code may write through `.data`, which shows only in the values
+    has_idle: bool = False  # whether the inner optimizer is prepared for parameters without a gradient
+    room: Collection[str] | None = ()  # the late changes that the run knows of; None: it cannot get more
 
 
 class Guard:
@@ -51,9 +54,11 @@ class Guard:
     ) -> None:
         self._variables, self._frozen, self._expected, self._replay = variables, frozen, expected, replay
         self._counts: Counter[str] = Counter()  # of the steps with each doubtful change
+        self._shared = [name for name in frozen if variables[name].value.is_cpu]  # others would be copied in each step
+        self._attributes = {name: each.value for name, each in variables.items() if each.is_attribute}
 
     def verify_step(self, changes: Changes, inputs: Inputs, after: Arrays) -> None:
-        """Raise LostChangeError if a step has made a change that is lost. The module may run again for that."""
+        """Raise LateChangeError or LostChangeError if a change would be lost. The module may run again for that."""
         if changes.built:
             raise LostChangeError(
                 f"builds {listed(changes.built, 3)}, which would not train", "build it in the constructor"
@@ -61,25 +66,30 @@ class Guard:
         toggled = [name for name in changes.toggled if FLAGS not in inputs.state or name not in inputs.params]
         if toggled:
             remedy = "leave requires_grad on, and call a layer under torch.no_grad() while it is to be frozen"
-            raise LostChangeError(f"changes requires_grad of {listed(toggled, 3)}", remedy)
+            cause = f"changes requires_grad of {listed(toggled, 3)}"
+            self._ask_for_room(cause, [name + TOGGLED for name in toggled])
+            raise LostChangeError(cause, remedy)
+        on_cpu = [name for name in inputs.params if self._variables[name].value.is_cpu]
         touched = [*changes.written, *changes.assigned]
-        if self._expected.uses_data:
-            touched += self._expected.private
-            for name in (*inputs.params, *self._frozen):
-                if self._variables[name].value.is_cpu:  # on another device, each step would copy all weights back
-                    touched.append(name)
+        touched += [*self._expected.private, *on_cpu, *self._shared]  # a write through `.data` shows only in the values
 
-        lost, private = [], []
+        lost, private, overwritten = [], [], []
         for name in dict.fromkeys(touched):
             if name in inputs.state:
                 if name in self._expected.private and not _are_equal(after[name], inputs.state[name]):
                     private.append(name)
             elif name in inputs.params or (name in self._frozen and not self._variables[name].is_cache):
-                self._require_unchanged(name, inputs)
+                if self._has_other_values(name, inputs):
+                    overwritten.append(name)
             elif name in changes.assigned:
                 lost.append(name)
             elif name in changes.written and name not in self._expected.scratch:
-                raise LostChangeError(f"writes to {name}, which all workers share", "register it as a buffer")
+                overwritten.append(name)
+        if late := [*overwritten, *filter(self._is_other_number, lost)]:
+            fractions = [name + FRACTION for name in late if self._variables[name].read().dtype.kind == "f"]
+            self._ask_for_room(f"changes {listed(late, 3)}", [*(name + CHANGED for name in late), *fractions])
+        if overwritten:
+            raise LostChangeError(f"changes the values of {listed(overwritten, 3)}", ALWAYS)
 
         following = Inputs(inputs.params, after, another(inputs.x), inputs.seed + 1) if lost or private else inputs
         if self._count(lost) and any(self._has_effect(mode, inputs, following) for mode in ("train", "eval")):
@@ -88,12 +98,33 @@ class Guard:
                 f"changes {listed(sorted(lost, key=self._counts.__getitem__), 3)}, and reads it later", remedy
             )
         if self._count(private) and self._affects_evaluation(private, inputs, following):
-            raise LostChangeError(f"changes {listed(private, 3)}, which evaluations would not get", ALWAYS)
+            cause = f"changes {listed(private, 3)}, which evaluations would not get"
+            self._ask_for_room(cause, [name + LEARNT for name in private])
+            raise LostChangeError(cause, ALWAYS)
 
-    def _require_unchanged(self, name: str, inputs: Inputs) -> None:
+    def verify_gradients(self, missing: list[str]) -> None:
+        """Raise LateChangeError if a step is the first one to give some parameters no gradient."""
+        if missing and not self._expected.has_idle:
+            self._ask_for_room(f"gives {listed(missing, 3)} no gradient", [name + IDLE for name in missing])
+
+    def _ask_for_room(self, cause: str, changes: list[str]) -> None:
+        """Raise LateChangeError, unless the run has tried to make room for all of these changes."""
+        room = self._expected.room
+        if room is not None and any(change not in room for change in changes):
+            raise LateChangeError(cause, changes)
+
+    def _is_other_number(self, name: str) -> bool:
+        """Return whether an attribute is a number or a tensor that has new values in its first shape."""
+        if name not in self._attributes or name in self._expected.scratch:
+            return False
+        first, value = self._attributes[name], self._variables[name].value
+        if not is_variable(value) or np.shape(value) != np.shape(first):
+            return False
+        return bool((torch.as_tensor(value) != torch.as_tensor(first)).any())
+
+    def _has_other_values(self, name: str, inputs: Inputs) -> bool:
         before = inputs.params[name] if name in inputs.params else self._frozen[name]
-        if name_write(name) not in inputs.state and not _are_equal(self._variables[name].read(), before):
-            raise LostChangeError(f"changes the values of {name}", ALWAYS)
+        return name_write(name) not in inputs.state and not _are_equal(self._variables[name].read(), before)
 
     def _count(self, names: list[str]) -> bool:
         """Count some changes, and return whether one is due for a test."""

@@ -9,17 +9,20 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
+from types import FunctionType
 from typing import Any
 
 import numpy as np
 import torch
 from torch.utils._pytree import tree_leaves
 
-from distopt.adapters.pytorch import eager, lines, user_code
+from distopt import plugins
+from distopt.adapters.pytorch import eager, lines
 from distopt.adapters.pytorch.modules import Wrapped, held, to_numpy
 from distopt.system import randomness
 
 GENERATORS = random.Random, np.random.Generator, np.random.RandomState
+LIBRARIES = "torch.", "transformers.", "peft."  # whose global variables are registries and loggers
 INTERNAL = frozenset(vars(torch.nn.Module()))
 DEPTH = 3  # of containers and objects within an attribute
 Places = dict[str, tuple[Any, str]]
@@ -156,22 +159,29 @@ def _global_generators() -> bytes:
 
 
 def _places(wrapped: Wrapped) -> Places:
-    """Return the same as `_list_attributes`, then what helper functions name, closures, and attributes of classes."""
+    """Return the same as `_list_attributes`, then attributes of classes, and what helpers and closures hold."""
     places = _list_attributes(wrapped.module, *wrapped.beside)
-    functions = user_code.list_functions(wrapped)
-    for function in functions:
-        space = function.__globals__
-        for key in user_code.list_names(function):
-            if key in space:
-                places.setdefault(key, (space, key))
+    pending = [*wrapped.beside, *(space.get(key) for space, key in places.values())]
+    for layer in wrapped.module.modules():
+        pending += [*layer._forward_pre_hooks.values(), *layer._forward_hooks.values()]
+    for kind in _list_own_classes(wrapped.module):
+        pending += vars(kind).values()
+        for key, value in vars(kind).items():
+            if isinstance(value, int | float | list | dict | torch.Tensor) and not key.startswith("__"):
+                places[f"{kind.__name__}.{key}"] = _Attributes(kind), key
+    seen = set()
+    for value in pending:
+        function = inspect.unwrap(value) if isinstance(value, FunctionType | staticmethod | classmethod) else None
+        if not inspect.isfunction(function) or function in seen or not plugins.line_of(function):
+            continue
+        seen.add(function)
+        for key in function.__code__.co_names:
+            if key in function.__globals__:
+                places.setdefault(key, (function.__globals__, key))
+                pending.append(function.__globals__[key])
         for key, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
             if key != "__class__":
                 places.setdefault(key, (_Attributes(cell), "cell_contents"))
-    names = user_code.list_names(*functions)
-    for kind in dict.fromkeys(type(layer) for layer in wrapped.module.modules()):
-        for key in names:
-            if isinstance(vars(kind).get(key), int | float | list | dict | torch.Tensor):
-                places[f"{kind.__name__}.{key}"] = _Attributes(kind), key
     return places
 
 
@@ -180,12 +190,16 @@ def _list_attributes(module: Any, *functions: Any) -> Places:
     places: Places = {}
     for path, layer in module.named_modules(prefix="self"):
         places |= {f"{path}.{key}": (vars(layer), key) for key in vars(layer) if key not in INTERNAL}
-    classes = dict.fromkeys(base for layer in module.modules() for base in type(layer).__mro__)
-    own = [each for each in classes if not each.__module__.startswith(user_code.LIBRARIES)]
+    own = _list_own_classes(module)
     for method in filter(inspect.isfunction, [*(value for each in own for value in vars(each).values()), *functions]):
         space = method.__globals__
         places |= {key: (space, key) for key in method.__code__.co_names if key in space}
     return places
+
+
+def _list_own_classes(module: Any) -> list[type]:
+    classes = dict.fromkeys(base for layer in module.modules() for base in type(layer).__mro__)
+    return [each for each in classes if not each.__module__.startswith(LIBRARIES)]
 
 
 def _states(places: Places) -> dict[str, Any]:

@@ -14,7 +14,6 @@ from distopt.adapters.pytorch.modules import held
 PRODUCTS = {"mm": 0, "bmm": 0, "mv": 0, "dot": 0, "addmm": 1, "baddbmm": 1, "addmv": 1}
 ACTIVATIONS = {"_softmax": "softmax", "sigmoid": "sigmoid", "sigmoid_": "sigmoid"}
 COPIES = ("clone", "_to_copy", "_unsafe_view", "index", "index_select")
-READING = ("_local_scalar_dense", "is_nonzero", "item", "nonzero", "equal", "_unique2")
 
 
 class Survey(OperatorMode):
@@ -26,7 +25,6 @@ class Survey(OperatorMode):
         largest: the entries of the largest activation.
         written: the line that changes each parameter or buffer in place, by its name.
         running: the buffers that batch normalization updates.
-        may_branch: whether Python has read a tensor's value, or a mask has selected entries.
     """
 
     def __init__(self, module: torch.nn.Module) -> None:
@@ -35,7 +33,6 @@ class Survey(OperatorMode):
         self.largest = 1
         self.written: dict[str, str] = {}
         self.running: set[str] = set()
-        self.may_branch = False
         self._names = {_locate(tensor): name for name, tensor in held(module).items() if _locate(tensor)}
         self._activations: dict[int, tuple[torch.Tensor, str]] = {}  # the tensor stays alive, so its id is unique
 
@@ -49,7 +46,6 @@ class Survey(OperatorMode):
         if not func.is_view:
             self.largest = max([self.largest, *(tensor.numel() for tensor in tensors)])
         self._count_flops(name, args, result)
-        self.may_branch |= name in READING
         for argument, value in zip(func._schema.arguments, args, strict=False):
             if argument.alias_info and argument.alias_info.is_write:
                 for written in self._name_tensors(value):

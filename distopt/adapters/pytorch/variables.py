@@ -11,8 +11,7 @@ import torch
 
 from distopt.adapters import lightning
 from distopt.adapters.pytorch.modules import held, to_numpy
-from distopt.adapters.pytorch.side_effects import INTERNAL
-from distopt.adapters.pytorch.user_code import LIBRARIES
+from distopt.adapters.pytorch.side_effects import INTERNAL, LIBRARIES
 
 NUMBERS = bool, int, float, np.bool_, np.integer, np.floating
 

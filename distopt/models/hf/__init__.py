@@ -71,20 +71,20 @@ def _hashable(value: Any) -> Any:
 
 
 def converted(
-    settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind, execution: str = "converted"
+    settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind, adapter: Adapter
 ) -> Converted:
     """Return the conversion of a model for some data, or what runs it eagerly; raises ConfigError."""
     pinned = hub.pinned(settings)
     source = {key: pinned[key] for key in (*hub.SOURCE, "freeze", "lora")}
-    if execution == "eager":
-        return _prepare_eager(source, shape, classes, kind, None)
+    if adapter.execution == "eager":
+        return _prepare_eager(source, shape, classes, kind, adapter, None)
     job = {"shape": shape, "classes": classes, "kind": kind}
     folder = jobs.cached("convert", source, job, before=lambda: _require_memory(pinned))
     result = _result(folder)
     if obstacle := result.get("obstacle"):
-        if execution == "converted":
+        if adapter.execution == "converted":
             raise ConfigError(f"model.id={settings['id']}: {ConversionError(obstacle)}")
-        return _prepare_eager(source, shape, classes, kind, obstacle)
+        return _prepare_eager(source, shape, classes, kind, adapter, obstacle)
     module = parse_module(result["module"])
     files = {name: folder / file for name, file in result["files"].items()}
     started = [*module.arrays.params, *module.arrays.state]
@@ -96,12 +96,12 @@ def converted(
 
 
 def _prepare_eager(
-    source: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind, obstacle: str | None
+    source: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind, adapter: Adapter, obstacle: str | None
 ) -> Converted:
     hub.require_extra()
     from distopt.models.hf import eager
 
-    prepared, first = eager.prepare(source, shape, classes, kind)
+    prepared, first = eager.prepare(source, shape, classes, kind, adapter.room)
     initial = partial(_redraw_fresh, first, prepared.module.arrays.fresh)
     return replace(prepared, initial=initial).replace_fields(obstacle=obstacle)
 

@@ -34,7 +34,9 @@ class _Renamed:
         return inputs._replace(params=_rename(inputs.params, self._names), state=_rename(inputs.state, self._names))
 
 
-def prepare(settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind) -> tuple[Converted, Arrays]:
+def prepare(
+    settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind, room: tuple[str, ...] | None
+) -> tuple[Converted, Arrays]:
     """Return a pinned model for some data, and the arrays that it starts from; raises ConfigError."""
     fresh: list[str] = []
 
@@ -46,7 +48,7 @@ def prepare(settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, k
     try:
         config = loading.config(settings)
         tokens, call = loading.vocabulary(config), loading.call(config, kind)
-        converted = convert_module(load_module, DataSignature(shape, classes, kind), call, tokens, "eager")
+        converted = convert_module(load_module, DataSignature(shape, classes, kind), call, tokens, "eager", room)
     except ValueError as error:
         raise ConfigError(f"model.id={settings['id']}: {error}") from None
     assert converted.initial is not None

@@ -23,13 +23,13 @@ def list_known_faults(spec: RunSpec, task: Task) -> list[str]:
     return faults
 
 
-def refuse_or_warn(spec: RunSpec, faults: Iterable[str]) -> list[str]:
-    """Return a warning for each fault that the user has accepted. A stored run goes on as it began.
+def refuse_or_warn(spec: RunSpec, faults: Iterable[str], *, are_new: bool = False) -> list[str]:
+    """Return a warning for each fault that the user has accepted. A stored run goes on, unless they `are_new`.
 
     Raises:
         ConfigError: there are faults, and the run is new and has `conversion_check=error`.
     """
     named = [f"{spec.inputs.model.label}: {fault}" for fault in faults]
-    if named and not (spec.inputs.accepts_faults or spec.is_stored):
+    if named and not (spec.inputs.accepts_faults or (spec.is_stored and not are_new)):
         raise ConfigError([f"{fault}, or accept that with conversion_check=warn" for fault in named])
     return named

@@ -17,6 +17,7 @@ from distopt.records import Kind
 from distopt.rules import Params
 from distopt.runs import code, trust
 from distopt.runs.environment import list_concealed, resolve_settings
+from distopt.runs.late_changes import adopt_late_changes
 from distopt.runs.moved import relocate_model
 from distopt.system.files import digest
 from distopt.system.files.npz import read_arrays
@@ -134,7 +135,8 @@ def _read(folder: Path) -> tuple[Teacher, Mapping[str, Any]]:
     try:
         arrays = read_arrays(folder / "model.npz").items()
         kept = {name: array for name, array in arrays if not name.startswith(statistics.KEPT_AVERAGE)}
-        return Teacher(folder, relocate_model(run.config, folder, run.info.get("contents") or {}), kept), run.info
+        config = adopt_late_changes(run.config, folder)
+        return Teacher(folder, relocate_model(config, folder, run.info.get("contents") or {}), kept), run.info
     except BROKEN as error:
         raise ConfigError(
             f"teacher={folder}: model.npz cannot be read ({reason(error)}); repeat that run, or give another"

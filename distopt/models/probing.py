@@ -24,6 +24,7 @@ from distopt.models.foreign import NEEDS_PYTORCH, UserModule, guard_model_code
 from distopt.plugins.process_group import ProcessGroupError, explaining_process_group
 from distopt.system import randomness
 from distopt.system.files.untrusted import reason
+from distopt.system.late_changes import COUNTERS, CounterRead
 from distopt.system.torch_version import describe_outdated_torch
 from distopt.tasks import Task
 from distopt.tasks.converted import Converted
@@ -58,11 +59,19 @@ def adapt_module(name: str, module: UserModule, request: ModelRequest) -> Task |
             raise ValueError(f"it {problem}")
         if module.framework == PYTORCH and request.adapter.execution != "eager" and not request.is_collated:
             print(f"converting {module.module_type.__name__} with torch.export", file=sys.stderr, flush=True)
-        module = module._replace(containers=_choose_containers(module, request))
-        framework: Framework = resolve_name(module.framework)(request)
-        conventions = list_conventions(module, request, framework.has_channels_first)
-        result = probe_conventions(framework, module, conventions)
-        return result.model.noting(*_list_warnings(result, module, request), **_describe_convention(result))
+        try:
+            return _search_conventions(module, request)
+        except CounterRead:
+            adapter = request.adapter._replace(late_changes=(*request.adapter.late_changes, COUNTERS))
+            return _search_conventions(module, request._replace(adapter=adapter))
+
+
+def _search_conventions(module: UserModule, request: ModelRequest) -> Task | Converted:
+    module = module._replace(containers=_choose_containers(module, request))
+    framework: Framework = resolve_name(module.framework)(request)
+    conventions = list_conventions(module, request, framework.has_channels_first)
+    result = probe_conventions(framework, module, conventions)
+    return result.model.noting(*_list_warnings(result, module, request), **_describe_convention(result))
 
 
 def _choose_containers(module: UserModule, request: ModelRequest) -> Containers:
@@ -142,8 +151,8 @@ def probe_conventions(framework: Framework, module: UserModule, conventions: Seq
 
 def _probe_convention(framework: Framework, module: UserModule, builder: Builder, convention: CallConvention) -> Probe:
     request = framework.request
-    passes_labels = request.adapter.passes_labels and request.example is not None
-    argument = binding.find_label_argument(module.module_type) if passes_labels else None
+    gets_labels = request.adapter.as_written and request.example is not None
+    argument = binding.find_label_argument(module.module_type) if gets_labels else None
     if convention.setup.loss is None:
         if argument:
             return _probe_with_labels(framework, builder, convention, argument, module.module_type.__name__)

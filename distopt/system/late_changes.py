@@ -12,6 +12,7 @@ LEARNT = ":learnt"  # it is state already, and evaluations read what steps make 
 FRACTION = ":fraction"  # it starts as an integer, and continues as a float
 TOGGLED = ":toggled"  # its `requires_grad` changes
 IDLE = ":idle"  # some steps give it no gradient
+COUNTERS = "trainer:counters"  # a whole entry: the module uses a counter of Lightning's `Trainer`
 KEY = "adapter.late_changes"
 
 
@@ -21,6 +22,15 @@ class LateChangeError(ValueError):
     def __init__(self, cause: str, changes: Iterable[str]) -> None:
         super().__init__(f"in a training step the module {cause}")
         self.changes = list(changes)
+
+
+class CounterRead(BaseException):
+    """A module that has no counters uses one. This is no `Exception`, so that no probe takes it for a failure."""
+
+    @property
+    def changes(self) -> list[str]:
+        """See `LateChangeError`."""
+        return [COUNTERS]
 
 
 def spell_changes(changes: list[str]) -> str:

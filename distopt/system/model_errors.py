@@ -6,7 +6,7 @@ import traceback
 from pathlib import Path
 
 from distopt.errors import is_lack_of_memory
-from distopt.system.late_changes import LateChangeError, spell_changes
+from distopt.system.late_changes import CounterRead, LateChangeError, spell_changes
 
 PACKAGE = f"{Path(__file__).parents[1]}{os.sep}"
 BEGIN, END = "<model error>", "</model error>"
@@ -30,7 +30,7 @@ def wrap_error(error: BaseException) -> RuntimeError:
         lines.append(f'  File "{frame.filename}", line {frame.lineno}, in {frame.name}')
         lines += [f"    {frame.line}"] if frame.line else []
     lines.append("".join(traceback.format_exception_only(error)).rstrip())
-    if isinstance(error, LateChangeError):
+    if isinstance(error, LateChangeError | CounterRead):
         lines.append(spell_changes(error.changes))
     text = "\n".join([*lines, LESS_MEMORY] if is_lack_of_memory(lines[-1]) else lines)
     return RuntimeError(f"{BEGIN}{text}{END}")

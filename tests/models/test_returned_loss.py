@@ -100,9 +100,9 @@ def test_masked_positions_and_label_smoothing_change_its_cross_entropy(text):
 
 def test_a_stored_run_without_labels_goes_on_without_them(text):
     run = distopt.run(f"{text} model={__name__}:Linen steps=2 evaluate.points=1")
-    assert validate_run(resuming(run.folder))["adapter"]["passes_labels"]
+    assert validate_run(resuming(run.folder))["adapter"]["as_written"]
     stored = yaml.safe_load((run.folder / "config.yaml").read_text())
-    del stored["adapter"]["passes_labels"]
+    del stored["adapter"]["as_written"]
     (run.folder / "config.yaml").write_text(yaml.safe_dump(stored))
     resumed = validate_run(resuming(run.folder, {"trust_code": True}))
     assert "minimizes" not in dict(build(resumed).problem.model.notes)

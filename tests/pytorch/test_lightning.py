@@ -9,6 +9,7 @@ from torch.nn import functional
 import distopt
 from distopt.adapters import lightning
 from distopt.config import compose, validate
+from distopt.datasets.sampler import Sampler
 from distopt.errors import ConfigError
 from distopt.system import randomness
 from distopt.training.building import build
@@ -115,17 +116,11 @@ def test_a_loss_may_return_metrics_in_evaluation_only(tmp_path):
 
 
 class Hooked:
-    current_epoch = global_step = 0
-
     def training_step(self, batch, index):
-        return self.predict_step(batch) * [self.weight for _ in batch][index]
+        return self.predict_step(batch)
 
     def validation_step(self, batch, batch_idx):
-        self.global_step = self.global_step + 1
-
-    @property
-    def weight(self):
-        return self.current_epoch
+        self.log("loss", 0)
 
     def predict_step(self, batch): ...
     def on_train_epoch_start(self): ...
@@ -134,10 +129,71 @@ class Hooked:
     def helper(self): ...
 
 
-def test_hooks_that_are_never_called_and_counters_that_stay_zero_are_named():
-    (counters,) = lightning.list_faults(Hooked, lightning.Steps(validates=True))
+def test_hooks_that_are_never_called_are_named():
     (ignored,) = lightning.list_warnings(Hooked, lightning.Steps(validates=True), "instead")
     assert ignored == "Hooked: the run ignores its on_train_epoch_start, configure_optimizers, test_step; instead"
-    assert counters.startswith("it reads current_epoch, index, which")
     (ignored,) = lightning.list_warnings(Hooked, dynamic.cross_entropy, "instead")
     assert "training_step, validation_step, predict_step" in ignored
+
+
+class Counting(dynamic.Plain):
+    """Without a Trainer its counters are properties that give 0, as in Lightning."""
+
+    current_epoch = global_step = property(lambda self: 0)
+
+    def __init__(self, how):
+        super().__init__()
+        self.how, self.steps = how, 0
+
+    def log(self, name, value):
+        pass
+
+    def weigh(self, epoch, step, index):
+        if self.how == "late":
+            self.steps += self.training
+            return 1 if self.steps < 12 else 1 + epoch
+        if self.how == "tensor":
+            return torch.tensor(index) / 4
+        return 1 if self.how in ("passes", "logs") else (1 + epoch) / (1 + index % 3) + step / 50
+
+    def training_step(self, batch, batch_idx):
+        loss = dynamic.cross_entropy(self, batch)
+        if self.how == "logs":
+            self.log("seldom" if batch_idx % 5 else "first", loss)
+        return loss * self.weigh(self.current_epoch, self.global_step, batch_idx)
+
+
+def eighty():
+    train, validation = dynamic.points()
+    return [train[i % len(train)] for i in range(80)], validation
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("how", "parts", "execution"),
+    [
+        ("weighs", 1, "eager"),
+        ("weighs", 2, "eager"),
+        ("tensor", 1, "eager"),
+        ("late", 1, "eager"),
+        ("logs", 1, "eager"),
+        ("passes", 1, "converted"),
+    ],
+)
+def test_fifty_steps_equal_a_plain_loop_with_lightnings_counters(tmp_path, how, parts, execution):
+    overrides = f"model={__name__}:Counting model.how={how} dataset={__name__}:eighty launcher=sim workers=1 steps=50 "
+    overrides += f"batch_size=8 micro_batch_size={8 // parts} optimizer=synchronous local=sgd evaluate.points=1"
+    run, experiment = distopt.run(overrides, output=tmp_path), build(validate(compose(overrides)))
+    assert (run.status, run.info["execution"]) == ("done", execution), run.info["reason"]
+
+    torch.manual_seed(0)
+    model = Counting(how)
+    optimizer = torch.optim.SGD(model.parameters(), run.config["local"]["learning_rate"])
+    for step, rows in enumerate(Sampler(experiment.problem.shards[0], 8, 0, 0).batches(0, 50)):
+        optimizer.zero_grad()
+        for part, some in enumerate(np.split(rows, parts)):
+            x, y = (torch.tensor(array[some]) for array in experiment.problem.dataset.train)
+            weight = model.weigh(step // 10, step, step % 10 * parts + part)
+            (dynamic.cross_entropy(model, (x, y.long())) * weight / parts).backward()
+        optimizer.step()
+    torch.testing.assert_close(load_file(run.export()), model.state_dict(), rtol=0, atol=2e-5)

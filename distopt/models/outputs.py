@@ -1,5 +1,7 @@
 """Models that return probabilities, or one output for two classes. Losses and predictions take a logit per class.
 
+A regression model predicts standardized targets only if it ends in a linear layer, which reaches any value.
+
 The last activation is found by tracing, which computes nothing and gives the same answer in every process. For
 probabilities that are made in another way, a probe sets `adapter.found_probabilities`.
 """
@@ -16,6 +18,9 @@ from distopt.errors import ConfigError
 from distopt.rules import Params
 from distopt.tasks import Batch, Key, ModelState, Task, classes, labels, numbers, tokens
 from distopt.tasks.classes import FLOOR
+from distopt.tasks.returned_loss import RETURNED_LOSS
+from distopt.tasks.target_units import UNITS
+from distopt.tasks.torch_modules import UNBOUNDED
 
 #: the standard measures, which take an output for each class, and what they minimize
 LOSSES: dict[Callable[..., Any], str] = {
@@ -25,7 +30,6 @@ LOSSES: dict[Callable[..., Any], str] = {
     tokens.measure: "cross-entropy of the next token",
 }
 POSITIVE_CLASS = "positive class"  # the note of a model with one output for two classes
-UNREACHABLE = "cannot reach targets standardized to mean 0"
 INVERSES: dict[str, Callable[[jax.Array], jax.Array]] = {
     "softmax": lambda p: jnp.log(jnp.maximum(p, FLOOR)),
     "sigmoid": lambda p: jnp.log(jnp.maximum(p, FLOOR)) - jnp.log(jnp.maximum(1 - p, FLOOR)),
@@ -33,6 +37,8 @@ INVERSES: dict[str, Callable[[jax.Array], jax.Array]] = {
 #: primitives that only rearrange their first operand
 REARRANGING = {"broadcast_in_dim", "convert_element_type", "copy", "reshape", "squeeze", "transpose"}
 REARRANGING |= {"dynamic_slice", "gather", "slice"}
+#: primitives whose result can take any value if an operand can
+LINEAR = {"add", "conv_general_dilated", "dot_general", "neg", "reduce_sum", "sub"}
 #: what a primitive makes of such operands
 RESULTS: dict[tuple[str, ...], str] = {("reduce_sum", "exp"): "sum", ("div", "exp", "sum"): "softmax"}
 
@@ -41,7 +47,7 @@ class OutputTrace(NamedTuple):
     """What a model returns in one mode."""
 
     shape: Sequence[int] = ()  # empty if it is unknown
-    activation: str = ""  # `softmax` or `sigmoid` if that is its last operation
+    activation: str = ""  # `softmax` or `sigmoid` if that is its last operation, `UNBOUNDED`, or empty
 
 
 def as_logits(task: Task, name: str, request: ModelRequest) -> Task:
@@ -50,13 +56,14 @@ def as_logits(task: Task, name: str, request: ModelRequest) -> Task:
         return task
     task = task.noting(loss=LOSSES[task.measure])
     in_eval, in_training = _trace_outputs(task, request, training=False), _trace_outputs(task, request, training=True)
-    activations = {False: in_eval.activation, True: in_training.activation}  # by whether it trains
-    if request.adapter.outputs != "auto" or request.adapter.found_probabilities:
-        is_bounded = request.adapter.outputs != "logits" and task.measure is not numbers.measure
-        activations = dict.fromkeys(activations, "softmax" if is_bounded else "")
     if task.measure is numbers.measure:
-        bounded = f"the model ends in a {activations[False]}, and {UNREACHABLE}"
-        return task.with_faults(f"with dataset.kind=numbers {bounded}; remove it") if activations[False] else task
+        is_standardized = in_eval.activation == UNBOUNDED and task.auxiliary != RETURNED_LOSS
+        return task if is_standardized or not request.adapter.as_written else task.noting(**{UNITS: "the target's own"})
+
+    traces = {False: in_eval, True: in_training}  # by whether it trains
+    activations = {mode: trace.activation if trace.activation in INVERSES else "" for mode, trace in traces.items()}
+    if request.adapter.outputs != "auto" or request.adapter.found_probabilities:
+        activations = dict.fromkeys(activations, "" if request.adapter.outputs == "logits" else "softmax")
 
     task = task.noting(outputs="probabilities" if activations[False] else "logits")
     has_single_output = request.is_binary and bool(in_eval.shape) and tuple(in_eval.shape[1:]) in ((), (1,))
@@ -107,14 +114,19 @@ def _trace_outputs(task: Task, request: ModelRequest, *, training: bool) -> Outp
     frozen = dict(task.converted.frozen) if task.converted else {}
     try:
         traced = jax.make_jaxpr(outputs)(frozen, *task.initial, _describe_inputs(request))
-        (origin,) = _origins(traced.jaxpr, [""] * len(traced.jaxpr.invars))
+        given = [""] * len(frozen) + [UNBOUNDED] * len(jax.tree.leaves(task.initial[0]))
+        (origin,) = _origins(traced.jaxpr, given + [""] * (len(traced.jaxpr.invars) - len(given)))
     except Exception:  # `training.checks.shape_check` reports a model that cannot be traced with a real batch
         return OutputTrace()
-    return OutputTrace(traced.out_avals[0].shape, origin if origin in INVERSES else "")
+    return OutputTrace(traced.out_avals[0].shape, origin if origin in (*INVERSES, UNBOUNDED) else "")
+
+
+def _is_scaling(equation: Any) -> bool:
+    return equation.primitive.name in ("mul", "div") and any(not operand.aval.shape for operand in equation.invars)
 
 
 def _origins(jaxpr: Any, given: Sequence[str]) -> list[str]:
-    """Return of each result whether it is an `exp`, a `sum` of those, a `softmax` or a `sigmoid`, given its inputs'."""
+    """Return of each result whether it is an `exp`, a `sum` of those, a `softmax`, a `sigmoid` or `UNBOUNDED`."""
     known = dict(zip(map(id, jaxpr.invars), given, strict=True))
     for equation in jaxpr.eqns:
         name, operands = equation.primitive.name, [known.get(id(each), "") for each in equation.invars]
@@ -122,6 +134,8 @@ def _origins(jaxpr: Any, given: Sequence[str]) -> list[str]:
             found = _origins(getattr(inner, "jaxpr", inner), operands)
         elif name in REARRANGING:
             found = operands[:1]
+        elif UNBOUNDED in operands and (name in LINEAR or _is_scaling(equation)):
+            found = [UNBOUNDED]
         else:
             found = [{"exp": "exp", "logistic": "sigmoid"}.get(name) or RESULTS.get((name, *operands), "")]
         known.update(zip(map(id, equation.outvars), found, strict=False))

@@ -15,6 +15,7 @@ from distopt.tasks.terms import Term
 
 Graph = Mapping[str, Any]
 """The ATen operators of one mode, as `distopt.adapters.aten` runs them."""
+UNBOUNDED = "unbounded"  # in place of a last activation: the outputs are linear in some trained parameter
 
 
 class ArraySpec(NamedTuple):
@@ -97,7 +98,7 @@ class EagerModule(TorchModule):
     eval_flops: int  # of one sample
     train_flops: int
     is_random_in_eval: bool
-    eval_activation: str  # `softmax` or `sigmoid` if that is its last operation, else empty
+    eval_activation: str  # `softmax` or `sigmoid` if that is its last operation, `UNBOUNDED`, or empty
     train_activation: str
     idle_params: Sequence[str] = ()  # trained parameters that are known to lack a gradient in some steps
 

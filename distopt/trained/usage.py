@@ -15,6 +15,7 @@ from distopt.datasets.transforms.pictures import ImageDecoder
 from distopt.datasets.transforms.stored import export_transforms
 from distopt.datasets.transforms.targets import export_decoding
 from distopt.models.outputs import POSITIVE_CLASS
+from distopt.tasks.target_units import UNITS
 from distopt.trained.saved import Saved
 from distopt.training.plan import state_dict
 from distopt.training.plan.preprocessing import METADATA as PREPROCESSING
@@ -56,6 +57,8 @@ def _usage(saved: Saved) -> list[str]:
             lines += ["# this run did not record whether x was also flattened, or its channel axis added or moved"]
         built = f", built with {notes['arguments']}" if "arguments" in notes else ""
         lines += [f"y = model(x.astype(np.{notes.get('dtype', 'float32')}))  # in evaluation mode{built}"]
+    if UNITS in notes:
+        return [*lines, "y = y.reshape(-1)"]
     are_probabilities = notes.get("outputs") == "probabilities"
     decoding = export_decoding(
         saved.kind, saved.encoding, are_probabilities=are_probabilities, has_single_output=POSITIVE_CLASS in notes

@@ -178,10 +178,6 @@ def test_probabilities_of_zero_and_one_have_finite_gradients():
     assert all(np.isfinite(leaf).all() for leaf in jax.tree.leaves(found))
 
 
-def test_a_bounded_output_cannot_reach_standardized_targets():
-    assert "ends in a sigmoid" in task_of("Dense", (5,), 1, "numbers", end="sigmoid").faults[0]
-
-
 def test_a_function_that_passes_its_keywords_on_is_no_factory():
     assert task_of("builder", (5,), 3, end="logits").initial[0]["Dense_0"]["kernel"].shape == (5, 3)
     with pytest.raises(ConfigError, match="widht"):

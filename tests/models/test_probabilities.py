@@ -9,7 +9,6 @@ import pytest
 
 import distopt
 from distopt.config import compose, validate
-from distopt.errors import ConfigError
 from distopt.training.building import build
 from distopt.training.checks import output_range
 from tests.models.faults import list_faults
@@ -100,7 +99,7 @@ def test_real_workers_get_the_finding(ask):
 @pytest.mark.parametrize(
     ("task", "end", "more", "fault"),
     [
-        ("numbers", "clamped", "", output_range.BOUNDED),
+        ("numbers", "clamped", "", None),
         ("classes", "clamped", "", output_range.NORMALIZED),
         ("classes", "clamped", "adapter.outputs=probabilities", None),
         ("single", "in_evaluation", "", output_range.NORMALIZED),
@@ -128,10 +127,3 @@ def test_what_cannot_be_mended_is_refused(ask, task, end, more, fault):
 def test_other_outputs_stay_as_they_are(ask, task, end):
     assert list_faults(ask(task, end)) == []
     assert not output_range.hides_probabilities(build(validate(compose(ask(task, end)))))
-
-
-def test_a_final_sigmoid_is_refused_once_for_regression(ask):
-    with pytest.raises(ConfigError, match=r"ends in a sigmoid, and cannot reach .* conversion_check=warn$"):
-        distopt.run(ask("numbers", "sigmoid"))
-    run = distopt.run(ask("numbers", "sigmoid", "conversion_check=warn"))
-    assert sum("cannot reach" in warning for warning in run.info["warnings"]) == 1

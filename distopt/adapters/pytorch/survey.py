@@ -9,10 +9,12 @@ from torch.utils._pytree import tree_leaves
 from distopt.adapters.pytorch import lines
 from distopt.adapters.pytorch.eager import OperatorMode
 from distopt.adapters.pytorch.modules import held
+from distopt.tasks.torch_modules import UNBOUNDED
 
 #: the place of the first factor among the arguments of a matrix product
 PRODUCTS = {"mm": 0, "bmm": 0, "mv": 0, "dot": 0, "addmm": 1, "baddbmm": 1, "addmv": 1}
 ACTIVATIONS = {"_softmax": "softmax", "sigmoid": "sigmoid", "sigmoid_": "sigmoid"}
+LINEAR = (*PRODUCTS, "convolution", "add", "add_", "sub", "neg", "sum", "mean")
 COPIES = ("clone", "_to_copy", "_unsafe_view", "index", "index_select")
 
 
@@ -35,9 +37,12 @@ class Survey(OperatorMode):
         self.running: set[str] = set()
         self._names = {_locate(tensor): name for name, tensor in held(module).items() if _locate(tensor)}
         self._activations: dict[int, tuple[torch.Tensor, str]] = {}  # the tensor stays alive, so its id is unique
+        for parameter in module.parameters():
+            if parameter.requires_grad:
+                self._activations[id(parameter)] = parameter, UNBOUNDED
 
     def find_activation(self, outputs: torch.Tensor) -> str:
-        """Return `softmax` or `sigmoid` if that is the last operation of some outputs, else nothing."""
+        """Return `softmax` or `sigmoid` if that is the last operation of some outputs, `UNBOUNDED`, or nothing."""
         return self._activations.get(id(outputs), (None, ""))[1]
 
     def __torch_dispatch__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
@@ -53,6 +58,9 @@ class Survey(OperatorMode):
         if name == "native_batch_norm" and args[5]:  # in training mode
             self.running.update(self._name_tensors(args[3:5]))
         activation = self.find_activation(args[0]) if func.is_view or name in COPIES else ACTIVATIONS.get(name, "")
+        is_scaling = name in ("mul", "div") and any(not getattr(operand, "ndim", 0) for operand in args)
+        if (name in LINEAR or is_scaling) and UNBOUNDED in map(self.find_activation, args):
+            activation = UNBOUNDED
         for tensor in tensors:
             if activation:
                 self._activations[id(tensor)] = tensor, activation

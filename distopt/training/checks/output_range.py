@@ -6,7 +6,7 @@ from itertools import takewhile
 import numpy as np
 
 from distopt.adapters.settings import Adapter
-from distopt.models.outputs import POSITIVE_CLASS, UNREACHABLE
+from distopt.models.outputs import POSITIVE_CLASS
 from distopt.tasks import Batch
 from distopt.training.checks.probed_model import ProbedModel, draw_batches, fits_in_memory, probe_model
 from distopt.training.plan.experiment import Experiment
@@ -18,7 +18,6 @@ NORMALIZED = (
     "its outputs look like probabilities, and would get a second softmax or sigmoid; return logits, or return "
     "probabilities in training and evaluation alike and set adapter.outputs=probabilities"
 )
-BOUNDED = f"its outputs stay within [0, 1], and {UNREACHABLE}; remove its last activation"
 UNNORMALIZED = "its outputs are no probabilities of its classes; return logits, and set adapter.outputs=auto"
 NEGATIVE = (
     "its outputs are never positive, as after a logsigmoid, so as logits they predict no positive label; remove its "
@@ -48,8 +47,7 @@ def find_range_faults(experiment: Experiment, model: ProbedModel, batch: Batch) 
     """Return a fault if the outputs of a model are not what the run takes them for, and cannot be converted."""
     outputs = dict(model.task.notes).get("outputs")
     if outputs is None:  # regression
-        is_known = any(UNREACHABLE in fault for fault in model.task.faults)
-        return [BOUNDED] if not is_known and _is_bounded(model, batch, EVALUATION) else []
+        return []
     if experiment.config["adapter"]["outputs"] == "probabilities":
         bare = probe_model(experiment, outputs="logits")
         return [] if _sample_while(_are_within_unit, bare, batch, EVALUATION) else [UNNORMALIZED]

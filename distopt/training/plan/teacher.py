@@ -203,7 +203,7 @@ def _task(teacher: Teacher, data: Dataset) -> Task:
         raise ConfigError(f"teacher={teacher.folder}: its model cannot be built ({error})") from None
     if task.reduction:
         raise ConfigError(f"teacher={teacher.folder}: its model returns a loss and no predictions; give another run")
-    return task
+    return origin.match_units(task, data.encoding)
 
 
 def _statistics(teacher: Teacher, task: Task, data: Dataset) -> list[str]:

@@ -101,6 +101,7 @@ class EagerModule(TorchModule):
     eval_activation: str  # `softmax` or `sigmoid` if that is its last operation, `UNBOUNDED`, or empty
     train_activation: str
     idle_params: Sequence[str] = ()  # trained parameters that are known to lack a gradient in some steps
+    multiplies_samples: bool = False  # in evaluation a matrix product sums over the samples
 
 
 def dump_module(module: TorchModule) -> str:

@@ -103,6 +103,17 @@ def of_normalized(model, batch, train):
     return optax.softmax_cross_entropy_with_integer_labels(model(batch[0], train), batch[1]).mean()
 
 
+class Counting(nn.Module):
+    """Has learnt state."""
+
+    @nn.compact
+    def __call__(self, x):
+        seen = self.variable("counts", "seen", lambda: 0.0)
+        if self.is_mutable_collection("counts") and not self.is_initializing():
+            seen.value += 1
+        return nn.Dense(19, kernel_init=nn.initializers.normal(1))(x) / (1 + seen.value / 1000)
+
+
 def ask(loss, more="micro_batch_size=2"):
     code = f"model={__name__}:Dense model.loss={__name__}:{loss} dataset={__name__}:samples"
     return f"launcher=sim batch_size=16 {code} {more}"
@@ -132,6 +143,8 @@ def test_a_run_is_refused_exactly_if_micro_batches_change_the_gradient(loss):
         ("balanced", "micro_batch_size=4", True),
         ("noisy_by_class", "micro_batch_size=4", True),
         ("noisy_balanced", "micro_batch_size=4", True),
+        ("balanced", f"micro_batch_size=4 model={__name__}:Counting", True),
+        ("mean", f"micro_batch_size=4 model={__name__}:Counting", False),
         ("masked", "micro_batch_size=4", False),
         ("contrastive", "micro_batch_size=4", True),
         ("contrastive", "", False),

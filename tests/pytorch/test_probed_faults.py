@@ -86,7 +86,9 @@ def test_batch_normalization_without_running_statistics_trains(execution):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("model", "execution"), [("Recurrent", "eager"), ("Attending", "converted")])
+@pytest.mark.parametrize(
+    ("model", "execution"), [("Recurrent", "eager"), ("Attending", "converted"), ("Attending", "eager")]
+)
 def test_a_layer_without_batch_first_is_refused(model, execution):
     assert list_faults(ask(model, f"adapter.execution={execution}")) == [MIXES]
 

@@ -5,7 +5,7 @@ The same `Observer` then watches every step of the run, which starts again if it
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -134,6 +134,7 @@ class Trial:
         self.expected = Expectations(private, {*changed} - {*self.state}, bool(self._idle), room)
         with self._running(SEEDS[0], training=True), _without_fused_kernels():
             self._layout = sketch_layout(wrapped, x, self.trained)
+        self._multiplies_samples = self._sums_over_samples()
         kept = {*self.trained, *self.state}
         self.arrays = {name: a for name, a in self.arrays.items() if name in kept or not variables[name].is_attribute}
 
@@ -188,6 +189,7 @@ class Trial:
             running_statistics=self._statistics,
             learnt_state=self._learnt,
             idle_params=self._idle,
+            multiplies_samples=self._multiplies_samples,
             eval_flops=in_eval.survey.forward_flops // batch_size,
             train_flops=(in_training.survey.forward_flops + in_training.survey.backward_flops) // batch_size,
             is_random_in_eval=in_eval.is_random,
@@ -233,6 +235,15 @@ class Trial:
         if training and not outputs.requires_grad:
             raise ValueError(NO_GRADIENT)
         return _ForwardPass(survey, tuple(outputs.shape), survey.find_activation(outputs), is_random)
+
+    def _sums_over_samples(self) -> bool:
+        """Return whether in evaluation a matrix product sums over the samples, as attention may."""
+        doubled = jax.tree.map(lambda field: torch.cat([field, field]), self._x)
+        survey = Survey(self._wrapped.module)
+        with suppress(ValueError), self._running(SEEDS[0], training=False), _without_fused_kernels(), survey:
+            self._wrapped(doubled)
+        pairs = zip(survey.summed_sizes, self._eval_pass.survey.summed_sizes, strict=False)
+        return any(size == 2 * before for size, before in pairs)
 
     def _has_changed(self, name: str) -> bool:
         variable = self._variables[name]

@@ -24,6 +24,7 @@ class Survey(OperatorMode):
     Attributes:
         forward_flops: in matrix products and convolutions.
         backward_flops: the same once more for each operand that needs a gradient.
+        summed_sizes: the length over which each matrix product sums.
         largest: the entries of the largest activation.
         written: the line that changes each parameter or buffer in place, by its name.
         running: the buffers that batch normalization updates.
@@ -32,6 +33,7 @@ class Survey(OperatorMode):
     def __init__(self, module: torch.nn.Module) -> None:
         super().__init__()
         self.forward_flops = self.backward_flops = 0
+        self.summed_sizes: list[int] = []
         self.largest = 1
         self.written: dict[str, str] = {}
         self.running: set[str] = set()
@@ -75,6 +77,7 @@ class Survey(OperatorMode):
         if name in PRODUCTS and all(operand.layout == torch.strided for operand in args):
             operands = args[PRODUCTS[name] :]
             flops = 2 * result.numel() * operands[0].shape[-1]
+            self.summed_sizes.append(operands[0].shape[-1])
         elif name == "convolution":
             operands, transposed = args[:2], args[6]
             flops = 2 * (args[0] if transposed else result).numel() * math.prod(args[1].shape[1:])

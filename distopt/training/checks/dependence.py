@@ -17,8 +17,7 @@ MIXES = (
 )
 USES_STATISTICS = (
     "in evaluation mode its output for a sample depends on the other samples, as with batch normalization without "
-    "running statistics, so predictions vary with their batch; if that is not meant, check batch_first=True of "
-    "attention layers"
+    "running statistics, so predictions vary with their batch"
 )
 LEAKS = (
     "is not causal: its output at a position depends on later tokens, which it is to predict, so its loss means "
@@ -67,7 +66,9 @@ def _follows_batch_size(model: ProbedModel, batch: Batch) -> bool:
 
 
 def _multiplies_samples(task: Task, batch: Batch) -> bool:
-    """Return whether a matrix product sums over the samples, as attention does. An eager module shows none."""
+    """Return whether a matrix product sums over the samples, as attention does."""
+    if task.eager:
+        return task.eager.multiplies_samples
 
     def list_summed_sizes(size: int) -> list[int]:
         sizes = []

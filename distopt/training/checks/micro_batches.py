@@ -26,7 +26,7 @@ FEWEST_DRAWS, SIGNIFICANT = 128, 5  # of a noisy gap, and the standard errors by
 def verify_micro_batches(experiment: Experiment) -> Findings:
     """Return a fault unless the loss of a batch is that of its combined halves, in evaluation and in training mode.
 
-    Model state passes through the micro-batches one by one, as in PyTorch, so with it only evaluation mode tells.
+    Batch normalization takes each micro-batch alone, as in PyTorch, so with it only evaluation mode tells.
     """
     data, task, inputs = experiment.problem.dataset, experiment.problem.model, experiment.spec.inputs
     if data is None or inputs.pass_size == inputs.batch_size or not task.reduction:
@@ -41,8 +41,7 @@ def verify_micro_batches(experiment: Experiment) -> Findings:
 
     is_noisy = any(each.primitive.name == "random_bits" for each in trace_evaluation(task, data.train, size))
     difference = None if is_noisy else halving.compare_in_evaluation()
-    has_state = experiment.method.optimizer.statistics or list_running(task, batch_shapes(data, size))
-    if not (difference or has_state):
+    if not (difference or list_running(task, batch_shapes(data, size))):
         difference = halving.compare_in_training()
     if not difference:
         return Findings()

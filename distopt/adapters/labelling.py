@@ -53,7 +53,7 @@ def split_outputs(returned: Any, x: Any, kind: Kind) -> tuple[Any, Any]:
         parts += [value for value in returned.values() if getattr(value, "ndim", 0)]
     else:
         parts = list(returned) if isinstance(returned, tuple | list) else [returned]
-    arrays = [part for part in parts if hasattr(part, "ndim")]
+    arrays: list[Any] = [part for part in parts if hasattr(part, "ndim")]
     logits = next((array for array in arrays if array.ndim), None)
     loss = next((array for array in arrays if not array.ndim), None)
     if logits is None:

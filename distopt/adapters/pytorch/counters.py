@@ -45,7 +45,8 @@ def provide_counters(module: Any, *, are_read: bool) -> None:
     """Give a Lightning module those counters that it does not keep itself; leave any other module alone."""
     if not hasattr(module, "training_step"):
         return
-    module.__class__ = _derive_class(type(module), tuple(name for name in ATTRIBUTES if name not in module._buffers))
+    kind: type = type(module)
+    module.__class__ = _derive_class(kind, tuple(name for name in ATTRIBUTES if name not in module._buffers))
     if are_read:
         module.register_buffer(PROGRESS, torch.tensor(Progress()), persistent=False)
 

@@ -49,7 +49,7 @@ def differentiate_loss(
     shapes: list[tuple[int, ...]] = []
 
     def call(module: Any, pair: Any) -> torch.Tensor:
-        logits, loss = split_outputs(labelling.call(module, *pair, torch), pair[0], kind)
+        logits, loss = split_outputs(labelling.call(module, pair[0], pair[1], torch), pair[0], kind)
         shapes.append(() if logits is None else tuple(logits.shape))
         return torch.zeros(1) if loss is None else loss.reshape(1)
 

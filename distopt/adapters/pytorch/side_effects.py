@@ -171,7 +171,8 @@ def _places(wrapped: Wrapped) -> Places:
                 places[f"{kind.__name__}.{key}"] = _Attributes(kind), key
     seen = set()
     for value in pending:
-        function = inspect.unwrap(value) if isinstance(value, FunctionType | staticmethod | classmethod) else None
+        is_function = isinstance(value, FunctionType | staticmethod | classmethod)
+        function = inspect.unwrap(value) if is_function else None
         if not inspect.isfunction(function) or function in seen or not plugins.line_of(function):
             continue
         seen.add(function)

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from distopt.adapters.settings import Adapter
+from distopt.errors import listed
 from distopt.runs import checkpoints
 from distopt.runs.identity import FROZEN, WEIGHTS
 from distopt.runs.recorder import replace_config
@@ -28,7 +29,7 @@ def make_room(config: Mapping[str, Any], folder: Path, reason: str | None) -> di
     shutil.rmtree(folder / checkpoints.FOLDER, ignore_errors=True)  # which lack the new arrays
     info = dict(read_mapping(folder / "run.json"))
     info["contents"] = {key: value for key, value in info["contents"].items() if key not in (FROZEN, WEIGHTS)}
-    info["reason"] = f"it needs room for {', '.join(added)}"
+    info["reason"] = f"it needs room for {listed(added, 3)}"
     write_atomically(folder / "run.json", json.dumps(info).encode())
     replace_config(folder, changed(read_mapping(folder / "config.yaml"), {KEY: [*adapter.late_changes, *added]}))
     return changed(config, {"resume": str(folder)})

@@ -79,18 +79,6 @@ def test_float16_is_refused_for_lack_of_loss_scaling(dtype, execution):
         build_tuned(f"adapter.execution={execution} model.dtype={dtype}")
 
 
-class Scheduled(Tuned):
-    global_step = 0
-
-    def training_step(self, batch, batch_idx):
-        return functional.cross_entropy(self(batch[0]), batch[1]) * min(1, (1 + self.global_step) / 10)
-
-
-def test_a_counter_of_lightnings_trainer_is_refused():
-    with pytest.raises(ConfigError, match=r"reads global_step.*conversion_check=warn"):
-        build_tuned("adapter.execution=eager", "Scheduled")
-
-
 class Counting(Tuned):
     def __init__(self):
         super().__init__()

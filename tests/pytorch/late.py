@@ -84,6 +84,14 @@ class Probing(Plain):
         return self[2](hidden)
 
 
+class Resting(Counted):
+    """Gives a layer no gradient for some late steps, during which its momentum rests."""
+
+    def compute(self, x):
+        hidden = self[1](self[0](x))
+        return self[2](hidden.detach() if 20 < self.steps < 30 else hidden)
+
+
 class Satisfied(Counted):
     """Its gradients become 0, which is not the same as having none."""
 

@@ -4,6 +4,7 @@ import math
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
+from dataclasses import replace
 from functools import cache, partial
 from pkgutil import resolve_name
 from typing import Any, NamedTuple
@@ -13,6 +14,7 @@ import numpy as np
 from distopt import plugins
 from distopt.adapters import binding, layouts, lightning
 from distopt.adapters.frameworks import PYTORCH, CallConvention, Framework, ModelRequest, ModuleSetup, Probe
+from distopt.adapters.labelling import Labelling, choose_labelling
 from distopt.adapters.losses import NoLossError, UnbuiltError
 from distopt.errors import listed
 from distopt.models.arguments import UNAMBIGUOUS, Builder
@@ -22,11 +24,10 @@ from distopt.models.foreign import NEEDS_PYTORCH, UserModule, guard_model_code
 from distopt.plugins.process_group import ProcessGroupError, explaining_process_group
 from distopt.system import randomness
 from distopt.system.files.untrusted import reason
+from distopt.system.late_changes import COUNTERS, CounterRead
 from distopt.system.torch_version import describe_outdated_torch
 from distopt.tasks import Task
 from distopt.tasks.converted import Converted
-
-UNUSED_ARGUMENT = "unused argument"  # the note of a module that could take the labels
 
 
 class ProbeFailure(NamedTuple):
@@ -58,12 +59,19 @@ def adapt_module(name: str, module: UserModule, request: ModelRequest) -> Task |
             raise ValueError(f"it {problem}")
         if module.framework == PYTORCH and request.adapter.execution != "eager" and not request.is_collated:
             print(f"converting {module.module_type.__name__} with torch.export", file=sys.stderr, flush=True)
-        module = module._replace(containers=_choose_containers(module, request))
-        framework: Framework = resolve_name(module.framework)(request)
-        conventions = list_conventions(module, request, framework.has_channels_first)
-        result = probe_conventions(framework, module, conventions)
-        notes = _describe_convention(result) | _describe_unused_argument(result, module)
-        return result.model.noting(*_list_warnings(result, module, request), **notes)
+        try:
+            return _search_conventions(module, request)
+        except CounterRead:
+            adapter = request.adapter._replace(late_changes=(*request.adapter.late_changes, COUNTERS))
+            return _search_conventions(module, request._replace(adapter=adapter))
+
+
+def _search_conventions(module: UserModule, request: ModelRequest) -> Task | Converted:
+    module = module._replace(containers=_choose_containers(module, request))
+    framework: Framework = resolve_name(module.framework)(request)
+    conventions = list_conventions(module, request, framework.has_channels_first)
+    result = probe_conventions(framework, module, conventions)
+    return result.model.noting(*_list_warnings(result, module, request), **_describe_convention(result))
 
 
 def _choose_containers(module: UserModule, request: ModelRequest) -> Containers:
@@ -91,7 +99,7 @@ def _try_containers(module: UserModule, request: ModelRequest, containers: Conta
         with suppress(Exception):  # code of others may fail in any way
             builder = module.bind_arguments(convention.setup)
             watched = builder._replace(build=partial(construct, builder))
-            _probe_convention(framework, watched, convention)
+            _probe_convention(framework, module, watched, convention)
             return Progress.WORKS
     return progress
 
@@ -131,7 +139,7 @@ def probe_conventions(framework: Framework, module: UserModule, conventions: Seq
             with explaining_process_group(), seeding:
                 if convention in probes:
                     return ProbeResult(probes[convention].adapt(), convention, builder, failures)
-                probes[convention] = _probe_convention(framework, builder, convention)
+                probes[convention] = _probe_convention(framework, module, builder, convention)
         except Exception as error:  # code of others may fail in any way
             if convention in probes and not isinstance(error, ValueError | TypeError | ProcessGroupError):
                 raise
@@ -141,11 +149,46 @@ def probe_conventions(framework: Framework, module: UserModule, conventions: Seq
     raise ValueError(_choose_message(failures, framework.request))
 
 
-def _probe_convention(framework: Framework, builder: Builder, convention: CallConvention) -> Probe:
+def _probe_convention(framework: Framework, module: UserModule, builder: Builder, convention: CallConvention) -> Probe:
+    request = framework.request
+    gets_labels = request.adapter.as_written and request.example is not None
+    argument = binding.find_label_argument(module.module_type) if gets_labels else None
     if convention.setup.loss is None:
+        if argument:
+            return _probe_with_labels(framework, builder, convention, argument, module.module_type.__name__)
         return framework.probe_outputs(builder.build, convention)
     loss = convention.setup.loss.bind_format(convention.layout)
+    if argument and request.kind == "tokens" and not (loss.function or loss.structure.unchanged):
+        labelling = _find_labelling(framework, builder, convention, argument)
+        loss = replace(loss, labelling=labelling) if labelling and labelling.feed != "targets" else loss
     return framework.probe_loss(builder.build, convention, loss)
+
+
+def _probe_with_labels(
+    framework: Framework, builder: Builder, convention: CallConvention, argument: str, name: str
+) -> Probe:
+    """Probe a module that returns logits, and has an argument for labels. If it then returns a loss, that trains."""
+    try:
+        labelling = _find_labelling(framework, builder, convention, argument)
+    except Exception as error:  # code of others may fail in any way
+        fault = f"it fails with its argument {argument} ({reason(error)}){plugins.line_of(error)}, so its own loss "
+        fault += f"cannot train; fix that, or {binding.FUNCTION}"
+        failed = framework.probe_outputs(builder.build, convention)
+        return failed._replace(adapt=lambda: failed.adapt().with_faults(fault))
+    probe = framework.probe_outputs(builder.build, replace(convention, labelling=labelling))
+    if labelling:
+        return probe._replace(adapt=lambda: probe.adapt().noting(minimizes=f"the loss of {labelling}"))
+    warning = f"{name}: with its argument {argument} it returns no loss, so it is called without; to use that, "
+    return probe._replace(adapt=lambda: probe.adapt().noting(warning + binding.FUNCTION))
+
+
+def _find_labelling(
+    framework: Framework, builder: Builder, convention: CallConvention, argument: str
+) -> Labelling | None:
+    request = framework.request
+    x, y = request.make_pair(convention.setup.dtype)
+    x = layouts.LAYOUTS[convention.layout or layouts.SAME](x, np)
+    return choose_labelling(argument, framework.prepare_gradient(builder.build), x, y, request.kind, request.classes)
 
 
 def _record_failure(
@@ -275,14 +318,3 @@ def _list_warnings(result: ProbeResult, module: UserModule, request: ModelReques
         problem = _explain_setup(of_other_setup, request)
         return [f"{name}: evaluations use training_step; with validation_step {problem}"]
     return []
-
-
-def _describe_unused_argument(result: ProbeResult, module: UserModule) -> dict[str, str]:
-    """Return a note if a module has an argument for labels, and gets none."""
-    is_from_transformers = module.module_type.__module__.startswith("transformers.")  # whose loss is distopt's
-    if result.convention.setup.loss or is_from_transformers:
-        return {}
-    for parameter in binding.parameters(module.module_type)[1:]:
-        if parameter.name in binding.ARGUMENTS:
-            return {UNUSED_ARGUMENT: parameter.name}
-    return {}

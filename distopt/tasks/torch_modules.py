@@ -15,6 +15,7 @@ from distopt.tasks.terms import Term
 
 Graph = Mapping[str, Any]
 """The ATen operators of one mode, as `distopt.adapters.aten` runs them."""
+UNBOUNDED = "unbounded"  # in place of a last activation: the outputs are linear in some trained parameter
 
 
 class ArraySpec(NamedTuple):
@@ -73,6 +74,7 @@ class TorchModule:
     faults: Sequence[str] = ()
     synchronized_layers: Sequence[str] = ()  # that would share their statistics with other workers under DDP
     has_router_loss: bool = False  # its outputs have one more class, whose entries are a term of the objective
+    takes_labels: bool = False  # it gets pairs (x, y), and the entries of one more class are the loss that it returns
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -96,9 +98,10 @@ class EagerModule(TorchModule):
     eval_flops: int  # of one sample
     train_flops: int
     is_random_in_eval: bool
-    eval_activation: str  # `softmax` or `sigmoid` if that is its last operation, else empty
+    eval_activation: str  # `softmax` or `sigmoid` if that is its last operation, `UNBOUNDED`, or empty
     train_activation: str
     idle_params: Sequence[str] = ()  # trained parameters that are known to lack a gradient in some steps
+    multiplies_samples: bool = False  # in evaluation a matrix product sums over the samples
 
 
 def dump_module(module: TorchModule) -> str:

@@ -9,12 +9,13 @@ from torch.utils._pytree import tree_leaves
 from distopt.adapters.pytorch import lines
 from distopt.adapters.pytorch.eager import OperatorMode
 from distopt.adapters.pytorch.modules import held
+from distopt.tasks.torch_modules import UNBOUNDED
 
 #: the place of the first factor among the arguments of a matrix product
 PRODUCTS = {"mm": 0, "bmm": 0, "mv": 0, "dot": 0, "addmm": 1, "baddbmm": 1, "addmv": 1}
 ACTIVATIONS = {"_softmax": "softmax", "sigmoid": "sigmoid", "sigmoid_": "sigmoid"}
+LINEAR = (*PRODUCTS, "convolution", "add", "add_", "sub", "neg", "sum", "mean")
 COPIES = ("clone", "_to_copy", "_unsafe_view", "index", "index_select")
-READING = ("_local_scalar_dense", "is_nonzero", "item", "nonzero", "equal", "_unique2")
 
 
 class Survey(OperatorMode):
@@ -23,24 +24,27 @@ class Survey(OperatorMode):
     Attributes:
         forward_flops: in matrix products and convolutions.
         backward_flops: the same once more for each operand that needs a gradient.
+        summed_sizes: the length over which each matrix product sums.
         largest: the entries of the largest activation.
         written: the line that changes each parameter or buffer in place, by its name.
         running: the buffers that batch normalization updates.
-        may_branch: whether Python has read a tensor's value, or a mask has selected entries.
     """
 
     def __init__(self, module: torch.nn.Module) -> None:
         super().__init__()
         self.forward_flops = self.backward_flops = 0
+        self.summed_sizes: list[int] = []
         self.largest = 1
         self.written: dict[str, str] = {}
         self.running: set[str] = set()
-        self.may_branch = False
         self._names = {_locate(tensor): name for name, tensor in held(module).items() if _locate(tensor)}
         self._activations: dict[int, tuple[torch.Tensor, str]] = {}  # the tensor stays alive, so its id is unique
+        for parameter in module.parameters():
+            if parameter.requires_grad:
+                self._activations[id(parameter)] = parameter, UNBOUNDED
 
     def find_activation(self, outputs: torch.Tensor) -> str:
-        """Return `softmax` or `sigmoid` if that is the last operation of some outputs, else nothing."""
+        """Return `softmax` or `sigmoid` if that is the last operation of some outputs, `UNBOUNDED`, or nothing."""
         return self._activations.get(id(outputs), (None, ""))[1]
 
     def __torch_dispatch__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
@@ -49,7 +53,6 @@ class Survey(OperatorMode):
         if not func.is_view:
             self.largest = max([self.largest, *(tensor.numel() for tensor in tensors)])
         self._count_flops(name, args, result)
-        self.may_branch |= name in READING
         for argument, value in zip(func._schema.arguments, args, strict=False):
             if argument.alias_info and argument.alias_info.is_write:
                 for written in self._name_tensors(value):
@@ -57,6 +60,9 @@ class Survey(OperatorMode):
         if name == "native_batch_norm" and args[5]:  # in training mode
             self.running.update(self._name_tensors(args[3:5]))
         activation = self.find_activation(args[0]) if func.is_view or name in COPIES else ACTIVATIONS.get(name, "")
+        is_scaling = name in ("mul", "div") and any(not getattr(operand, "ndim", 0) for operand in args)
+        if (name in LINEAR or is_scaling) and UNBOUNDED in map(self.find_activation, args):
+            activation = UNBOUNDED
         for tensor in tensors:
             if activation:
                 self._activations[id(tensor)] = tensor, activation
@@ -71,6 +77,7 @@ class Survey(OperatorMode):
         if name in PRODUCTS and all(operand.layout == torch.strided for operand in args):
             operands = args[PRODUCTS[name] :]
             flops = 2 * result.numel() * operands[0].shape[-1]
+            self.summed_sizes.append(operands[0].shape[-1])
         elif name == "convolution":
             operands, transposed = args[:2], args[6]
             flops = 2 * (args[0] if transposed else result).numel() * math.prod(args[1].shape[1:])

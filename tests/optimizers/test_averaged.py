@@ -34,8 +34,10 @@ def averages(kind: str, decay: float, moves: list[float], steps: int = 1, worker
 
 def test_values() -> None:
     np.testing.assert_allclose(averages("polyak", 0.5, [1, 1, 1, 1]), [0.5, 1, 1.5, 2])
-    np.testing.assert_allclose(averages("ema", 0.5, [1, 1, 1]), [0.5, 1.25, 2.125])
-    np.testing.assert_allclose(averages("ema", 0.5, [1, 1], steps=2), [0.75, 1.6875])  # as much as two steps forget
+    np.testing.assert_allclose(averages("ema", 0.5, [1, 1, 1]), [1, (1 + 2 * 2) / 3, (1 + 2 * 2 + 4 * 3) / 7])
+    np.testing.assert_allclose(averages("ema", 0.5, [1, 1], steps=2), [1, (1 + 4 * 2) / 5])  # two steps forget more
+    np.testing.assert_allclose(averages("ema", 0.999, [1, 0, 0]), [1, 1, 1])  # the start has no weight
+    np.testing.assert_allclose(averages("ema", 1 - 1e-9, [1, 1, 1]), [1, 1.5, 2])
     np.testing.assert_allclose(averages("ema", 0, [1, 1]), [1, 2])
     assert averages("ema", 0.5, [0, 0]) == [0, 0]
     np.testing.assert_allclose(averages("polynomial", 0.5, [1, 1, 1]), [1, 1.9, 2.8])
@@ -97,10 +99,8 @@ def test_the_polynomial_average_is_that_of_what_is_evaluated(tmp_path: Path, met
 
 def test_the_moving_average_of_gossip_counts_the_steps_of_all_workers(tmp_path: Path) -> None:
     points, saved, evals = train_on_bowl(tmp_path, "optimizer=dpsgd evaluate.average=ema evaluate.decay=0.9")
-    average = points[0]
-    for point in points[1:]:
-        average = point + 0.9 ** (4 * 2) * (average - point)
-    np.testing.assert_allclose(saved, average, rtol=1e-5)
+    ages = np.arange(len(points) - 1)[::-1]
+    np.testing.assert_allclose(saved, np.average(points[1:], axis=0, weights=0.9 ** (4 * 2 * ages)), rtol=1e-5)
     assert "worst_replica_loss" in evals
 
 

@@ -1,10 +1,11 @@
 """An average of the center over the updates, beside the rules of any optimizer; it is evaluated, and never sent.
 
-    ema:          ē ← βᵐ ē + (1 − βᵐ) θ̃,         m the local steps in the commits of an update
+    ema:          ē ← ē + (θ̃ − ē) (1 − βᵐ) / (1 − βᵗ),   m the local steps of an update, and t those of all so far
     polyak:       ē ← ē + (θ̃ − ē) / (t + 1),      the mean of θ̃₀, …, θ̃ₜ
     polynomial:   ē ← ē + 9 (θ̃ − ē) / (t + 8),    whose weights grow like t⁸, so that it lags by a tenth of training
 
-All begin at θ̃₀. As β counts steps, the number of workers and the window do not change over how much training `ema`
+All begin at θ̃₀. The divisor of `ema` is Adam's bias correction, which leaves θ̃₀ no weight after the first update.
+As β counts steps, the number of workers and the window do not change over how much training `ema`
 averages. It costs the server a copy of the parameters. Of an optimizer that evaluates something else than the center,
 that is averaged: a `Result`, each member of an ensemble, the workers' mean in gossip, the global center of regions.
 
@@ -38,7 +39,8 @@ from distopt.rules import (
 from distopt.trees import mean_rows
 
 POWER = 8  # of t in the weights of `polynomial`
-Share = Callable[[jax.Array, jax.Array], jax.Array]  # t, and the local steps of that update → the weight of its result
+#: from t before an update, its local steps, and 0 if nobody commits or else 1: the weight of its result, and the next t
+Share = Callable[[jax.Array, jax.Array, jax.Array | int], tuple[jax.Array, jax.Array]]
 
 
 class Averaged(NamedTuple):
@@ -46,22 +48,29 @@ class Averaged(NamedTuple):
 
     rule: State
     average: Params  # ē
-    updates: jax.Array  # t, int32, shape ()
+    updates: jax.Array  # t, which for `ema` counts local steps; int32, shape ()
 
-    def include(self, rule: State, point: Params, share: jax.Array, counts: jax.Array | int = 1) -> "Averaged":
+    def include(self, rule: State, point: Params, share: jax.Array, updates: jax.Array) -> "Averaged":
         """Return the state after an update, whose result gets a share of the average."""
         average = jax.tree.map(lambda e, c: e + (share * (c - e)).astype(e.dtype), self.average, point)
-        return Averaged(rule, average, self.updates + counts)
+        return Averaged(rule, average, updates)
 
 
 def _begin_average(rule: State, point: Params) -> Averaged:
     return Averaged(rule, jax.tree.map(jnp.copy, point), jnp.zeros((), jnp.int32))
 
 
-def _compute_share(kind: str, decay: float, updates: jax.Array, steps: jax.Array) -> jax.Array:
+def _compute_share(
+    kind: str, decay: float, before: jax.Array, steps: jax.Array, counts: jax.Array | int
+) -> tuple[jax.Array, jax.Array]:
     if kind == "ema":
-        return 1 - jnp.float32(decay) ** steps
-    return 1 / (updates + 1) if kind == "polyak" else (POWER + 1) / (updates + POWER)
+        total = before + jnp.asarray(steps, jnp.int32)
+        own_weight, whole_weight = 1 - jnp.float32(decay) ** steps, 1 - jnp.float32(decay) ** total
+        without_decay = steps / jnp.maximum(total, 1)  # the limit of their ratio
+        return jnp.where(whole_weight > 0, own_weight / whole_weight, without_decay), total
+    updates = before + counts
+    share = 1 / (updates + 1) if kind == "polyak" else (POWER + 1) / (updates + POWER)
+    return counts * share, updates
 
 
 def averaged(optimizer: DistributedOptimizer, kind: str, decay: float, workers: int = 1) -> DistributedOptimizer:
@@ -102,8 +111,9 @@ def _average_at_server(optimizer: DistributedOptimizer, share: Share) -> Distrib
         inner = server.update(commits, state.rule, center)
         counts = jnp.any(commits.worker != NOBODY).astype(jnp.int32)  # 0 if nobody commits
         steps = jnp.sum(jnp.where(commits.worker == NOBODY, 0, commits.steps))
-        weight = counts * share(state.updates + counts, steps)
-        return inner._replace(state=state.include(inner.state, select_point(inner.center, inner.state), weight, counts))
+        weight, updates = share(state.updates, steps, counts)
+        point = select_point(inner.center, inner.state)
+        return inner._replace(state=state.include(inner.state, point, weight, updates))
 
     return optimizer.wrapped(server.around(init, update), average=attrgetter("average"))
 
@@ -116,7 +126,7 @@ def _average_at_worker(rule: WorkerRule, share: Share, workers: int) -> WorkerRu
     def adopt(reply: Reply, window: Window, state: Averaged) -> tuple[Params, State]:
         adopted, inner = rule.adopt(reply, window, state.rule)
         params = adopted.params if isinstance(adopted, Adopted) else adopted
-        return adopted, state.include(inner, params, share(state.updates + 1, workers * window.steps))
+        return adopted, state.include(inner, params, *share(state.updates, workers * window.steps, 1))
 
     return rule._replace(
         commit=commit,

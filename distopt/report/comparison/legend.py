@@ -99,7 +99,7 @@ def _explain_ratios(group: Group, rows: pd.DataFrame, shown: pd.DataFrame) -> li
     if "se_target" in shown:
         terms.append("SE: statistical efficiency")
     if not terms and ("difference" in shown or "verdict" in shown):
-        terms.append("difference: gain")
+        terms.append("difference: excess of the final value")
     return [f"{', '.join(terms)} {name_reference(group, rows)}"] if terms else []
 
 

@@ -8,7 +8,7 @@ from distopt.errors import ResultsError
 from distopt.report.comparison.compare import compare, compare_runs
 from distopt.runs.results import load
 from scripts.tools import folders
-from tests.report.comparison.curves import straight
+from tests.report.comparison.curves import read_table, straight
 
 
 def make(tmp_path, slopes, **facts):
@@ -38,6 +38,13 @@ def test_loss_is_better_when_smaller(tmp_path):
     assert agn["te_target"] == pytest.approx(2)
     assert agn["te_area"] == pytest.approx(18 / 16)
     assert np.isnan(agn["final_std"])
+
+
+def test_a_higher_loss_is_no_gain(tmp_path, capsys):
+    make(tmp_path, {"agn": [0.04], "adag": [0.08]})
+    table = read_table(tmp_path, capsys, "--metric", "loss", "--reference", "adag", "--columns", "final,difference")
+    assert "difference: excess of the final value over adag" in table
+    assert "agn 1.600 0.4000" in table
 
 
 def test_half_of_the_seeds_not_reaching_the_target_is_not_hidden(tmp_path):

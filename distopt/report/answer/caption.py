@@ -8,6 +8,7 @@ from distopt.analysis.comparison.experiment import GLOBAL_MODEL, describe_evalua
 from distopt.analysis.setups import CLOCK, Setup, find_shared
 from distopt.analysis.standings import Ranking
 from distopt.errors import listed
+from distopt.report.answer.hardware import describe_hardware
 from distopt.report.answer.table import ABSENT, FAILED
 from distopt.report.answer.wording import find_shared_cost, join_names, name_count, name_measure, name_shared_metric
 from distopt.report.decimals import TIED, is_tied
@@ -125,7 +126,7 @@ def _describe_conditions(ranking: Ranking, names: Names) -> str:
     phrases = [names.name_contender(names.only_optimizer or ""), *describe_experiment(setups, names.name_in_sentence)]
     if find_shared(setups).get(CLOCK) == "virtual" and not describe_quantity(ranking, names).startswith("Simulated"):
         phrases.append("simulated")
-    return ", ".join(filter(None, phrases))
+    return ", ".join(filter(None, [*phrases, *describe_hardware(ranking)]))
 
 
 def _describe_statistics(ranking: Ranking) -> str:

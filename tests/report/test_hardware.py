@@ -1,0 +1,44 @@
+"""A table of simulated times says what it assumes of the hardware."""
+
+import pytest
+
+from distopt.analysis.comparison.compare import compare_runs
+from distopt.analysis.comparison.sources import gather
+from distopt.config import compose, validate
+from distopt.report.answer.caption import summarize_method, write_caption
+from distopt.report.labels import choose_names
+from tests.report.comparison.curves import write_run
+
+
+def write_on(folder, overrides, name="agn", facts=None):
+    write_run(folder, name, facts=facts, cluster=validate(compose(f"launcher=sim {overrides}"))["cluster"])
+
+
+def read_captions(folder, **options):
+    """Return the line of the screen, and the caption for a paper."""
+    comparison = compare_runs(gather([folder]), **options)
+    ranking, names = comparison.rank(), choose_names(comparison.groups)
+    return summarize_method(ranking, names), write_caption(ranking, names)
+
+
+@pytest.mark.parametrize(
+    ("overrides", "cost", "is_said"),
+    [
+        ("", None, True),
+        ("cluster=stragglers", None, True),
+        ("", "bytes", False),
+        ("cluster=wan", None, False),
+        ("cluster.network.down.bytes_per_s=1e6", None, False),
+        ("cluster.network.workers.latency_s=[0,0.1]", None, False),
+    ],
+)
+def test_a_free_network_is_named_where_times_are_ranked(tmp_path, overrides, cost, is_said):
+    for name in ("agn", "adag"):
+        write_on(tmp_path, overrides, name)
+    assert ["messages take no time" in caption for caption in read_captions(tmp_path, cost=cost)] == [is_said] * 2
+
+
+def test_of_several_clusters_the_free_one_is_named(tmp_path):
+    for cluster in ("wan", "stragglers"):
+        write_on(tmp_path, f"cluster={cluster}")
+    assert "messages take no time with cluster=stragglers;" in read_captions(tmp_path)[0]

@@ -3,6 +3,7 @@
 import gc
 import os
 import shutil
+import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,7 +14,9 @@ from hypothesis import HealthCheck, settings
 
 from distopt.report.figures.literal import Figure
 from distopt.schema import epochs
+from distopt.system.extras import optional
 from distopt.system.files import programs
+from distopt.system.terminal import warn_once
 from tests.report.figures.labels import require_three_labels
 from tests.suite import IS_MAIN_PROCESS, ROOT, SCRATCH_VARIABLE
 
@@ -55,6 +58,8 @@ def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         if "shipped_epochs" not in getattr(item, "fixturenames", ()):
             patch.setitem(epochs.BY_DATASET, "digits", epochs.USUAL)
+        if "failing_figures" not in getattr(item, "fixturenames", ()):
+            patch.setattr(optional.__wrapped__, "__defaults__", (_warn_unless_of_figure,))
         patch.setattr(Figure, "draw", _draw_and_check)
         if not item.get_closest_marker("figures"):
             patch.setattr(Figure, "savefig", _save_placeholder)
@@ -66,6 +71,17 @@ def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
 @pytest.fixture
 def shipped_epochs() -> None:
     """Keep the digits' default epochs, as other processes do. Most tests need only a fifth of them."""
+
+
+@pytest.fixture
+def failing_figures() -> None:
+    """Let a figure that cannot be drawn be a warning, as it is for users. In any other test it is a failure."""
+
+
+def _warn_unless_of_figure(message: str) -> None:
+    if message.startswith("no figure") and not isinstance(sys.exception(), OSError):
+        pytest.fail(message)
+    warn_once(message)
 
 
 def _draw_and_check(figure: Figure, renderer: Any, draw: Any = Figure.draw) -> None:

@@ -79,7 +79,7 @@ def test_a_run_records_the_warning(monkeypatch, capsys, function, overrides, con
         ("report.views.plan_figures", "tune study.yaml processes=1", "no figures"),
     ],
 )
-def test_a_command_succeeds(tmp_path, monkeypatch, capsys, function, command, consequence):
+def test_a_command_succeeds(tmp_path, monkeypatch, capsys, failing_figures, function, command, consequence):
     monkeypatch.setattr(f"distopt.{function}", fail)
     assert main(command.split()) == 0
     assert capsys.readouterr().err.count(f"warning: {consequence}: LookupError: planted") == 1
@@ -91,6 +91,11 @@ def test_a_broken_module_does_not_stop_the_start_of_real_workers(monkeypatch):
     monkeypatch.setattr(preload, "_wanted", ["json", "no_such_module"])
     preload.now()
     assert preload._wanted == []
+
+
+def test_a_figure_that_cannot_be_drawn_fails_any_other_test():
+    with pytest.raises(pytest.fail.Exception, match="no figures: KeyError"), optional("no figures"):
+        raise KeyError("line")
 
 
 def test_ctrl_c_passes():

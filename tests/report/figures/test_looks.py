@@ -15,6 +15,7 @@ from distopt.analysis.labels import Label
 from distopt.errors import ResultsError
 from distopt.optimizers.agn import agn
 from distopt.report.figures.looks import choose_looks
+from distopt.report.figures.options import Options, using
 from distopt.report.figures.style import add_legend, color, list_entries
 from distopt.report.labels import Names, index_titles
 from distopt.schema.choices import descriptions, read_titles, resolve
@@ -158,3 +159,10 @@ def test_a_legend_has_a_method_whose_name_begins_with_an_underscore():
     axes.bar([0], [1])
     add_legend(figure, list_entries(axes))
     assert [text.get_text() for text in figure.legends[0].get_texts()] == ["_mine", "AGN", "_bars"]
+
+
+def test_an_only_rival_has_a_look_also_if_its_label_is_shorter_than_its_key():
+    key = "diloco optimizer.momentum=0"
+    with using(Options(names=Names(known={key: Label("diloco", {"momentum": "0"})}))):
+        first, second = choose_looks([key, key])
+    assert first.color == color("diloco") != second.color

@@ -179,7 +179,7 @@ def test_the_tutorial_ends_with_a_run_that_confirms_its_advice(command, tmp_path
         assert (page.locator("#chart .trace").count(), wrong) == (3, [])
 
 
-def test_a_figure_that_fails_is_a_warning(command, tmp_path, monkeypatch):
+def test_a_figure_that_fails_is_a_warning(command, tmp_path, monkeypatch, failing_figures):
     monkeypatch.setattr("distopt.report.figures.plots.save", lambda *given: [][0])
     words = "optimizer=sync", "optimizer.window=2", "local.learning_rate=0.05", "target=0.5", f"output={tmp_path}"
     code, out, err = command("advise", *BOWL, *PLAIN, *words)

@@ -347,7 +347,7 @@ def test_a_gain_over_synchronous_sgd_on_links_that_are_not_free_is_no_trick():
 
 
 @pytest.mark.slow
-def test_a_figure_that_fails_leaves_the_other_files(request_of_toy, tmp_path, monkeypatch):
+def test_a_figure_that_fails_leaves_the_other_files(request_of_toy, tmp_path, monkeypatch, failing_figures):
     monkeypatch.setattr("distopt.report.figures.plots.save", lambda *given: 1 / 0)
     rows = answer.tabulate_answer(request_of_toy, BASELINES, make_method("mine", [2, 3]))
     assert write_benchmark(rows, tmp_path, "").keys() == {"report", "data"}

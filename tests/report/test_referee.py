@@ -11,18 +11,18 @@ from tests.search.tuning.made_up import TIME, search
 
 
 @pytest.mark.slow
-def test_a_weak_rival_that_lowers_the_target_is_noticed(tmp_path):
+def test_a_weak_rival_lowers_no_default_target_and_a_low_given_one_is_noticed(tmp_path):
     write_run(tmp_path, "adag", 0.85, 4)
     write_run(tmp_path, "agn", 0.95, 6)
     assert "order" not in read_caveats(tmp_path)
     folders.write(
         tmp_path / "slow", settings=folders.config("dynsgd"), eval_rows=draw_curve([0, 1, 2, 20], [0.1, 0.8, 0.8, 0.8])
     )
-    assert read_statements(tmp_path)[0].startswith("DynSGD leads")
-    assert read_caveats(tmp_path)["order"] == (
+    assert read_statements(tmp_path, target=0.8)[0].startswith("DynSGD leads")
+    assert read_caveats(tmp_path, target=0.8)["order"] == (
         "The order changes: ADAG leads at the harder target 0.85; rank by it with target=0.85"
     )
-    assert read_statements(tmp_path, target=0.85)[0].startswith("ADAG leads")
+    assert read_statements(tmp_path)[0].startswith("ADAG leads")
 
 
 @pytest.mark.parametrize(("steady_s", "is_said"), [(12, True), (13.9, False)])

@@ -1,5 +1,7 @@
 """The default target, the winner and the overview of sweeps whose curves are known."""
 
+from itertools import product
+
 import pytest
 
 import distopt
@@ -39,6 +41,32 @@ def test_a_much_worse_configuration_changes_neither_target_nor_winner(race, chan
     assert distopt.compare(race, metric=metric)["target"].iloc[0] == pytest.approx(target)
     workloads = compare_runs(gather([race]), metric=metric).rank().workloads
     assert [standings.leaders[0].name.split()[0] for standings in workloads if standings.is_contested] == ["agn"]
+
+
+@pytest.mark.parametrize("metric", ["accuracy", "loss"])
+@pytest.mark.parametrize(
+    ("name", "settings"),
+    [("downpour", {}), ("agn", {"compression": {"name": "topk"}})],
+    ids=["optimizer", "variant"],
+)
+def test_a_contender_that_comes_last_changes_no_other_result(tmp_path, metric, name, settings):
+    def read_results():
+        (standings,) = compare_runs(gather([tmp_path]), metric=metric).rank(True).workloads
+        return [standings.measure.target, *(place.estimate.interval.value for place in standings.places)]
+
+    write_run(tmp_path, "agn", 0.9, arrival_s=8, compression={"name": "none"})
+    write_run(tmp_path, "adag", 0.99, arrival_s=10, compression={"name": "none"})
+    before = read_results()
+    write_run(tmp_path, name, 0.5, arrival_s=12, **{"compression": {"name": "none"}} | settings)
+    assert read_results() == [*before, float("inf")]
+    assert before == [pytest.approx(0.9 if metric == "accuracy" else 0.1), 8, 9]
+
+
+def test_a_variant_near_the_best_two_of_a_single_optimizer_does_not_lower_the_target(tmp_path):
+    for window, final in enumerate([0.95, 0.945, 0.94], start=1):
+        for rate, loss in ((0.1, 0), (0.2, 0.001)):
+            write_run(tmp_path, "adag", final - loss, rate=rate, optimizer={"name": "adag", "window": window})
+    assert set(distopt.compare(tmp_path)["target"]) == {0.945}
 
 
 @pytest.mark.slow
@@ -117,6 +145,8 @@ def test_no_winner_is_named_where_evaluations_or_seeds_cannot_tell(tmp_path, arr
     for seed, arrival_s in enumerate(arrivals):
         write_run(tmp_path, "agn", arrival_s=arrival_s, seed=seed)
         write_run(tmp_path, "adag", arrival_s=10, seed=seed)
+    for name, rate in product(("agn", "adag"), (0.001, 0.1)):  # so that both are tuned
+        write_run(tmp_path, name, 0.3, rate=rate)
     assert read_statements(tmp_path) == [statement]
 
 

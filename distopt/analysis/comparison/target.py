@@ -16,7 +16,7 @@ from distopt.schema import BUDGETS
 #: a configuration is near the best one if it is within both shares: of the best one's progress, and of its value
 NEAR_PROGRESS = 0.03
 NEAR_VALUE = 0.25
-#: the same shares for the second-best configuration of a single optimizer
+#: the same shares for the second-best rival of a single optimizer
 RUNNER_UP_PROGRESS = 0.2
 RUNNER_UP_VALUE = 1.0
 
@@ -29,29 +29,29 @@ class Attainment(NamedTuple):
     has_failed: bool
 
 
-def default_target(measured: Sequence[Measured]) -> float:
-    """Return the best value that each optimizer's best configuration holds on every workload; NaN if no run finished.
+Rivals = dict[tuple[str, str], list[Attainment]]  # on one workload, by optimizer and rival
 
-    Workloads on which optimizers meet decide. If there is none, the configurations near the best also hold the target,
-    and so does a good runner-up, since a target that one configuration alone reaches compares nothing.
-    An optimizer whose best configurations are unstable or learnt nothing counts only if that is true of all.
+
+def default_target(measured: Sequence[Measured]) -> float:
+    """Return the best value that two rivals hold on every workload; NaN if no run finished.
+
+    A third one has no say, so that it cannot change who leads by coming last. Workloads on which optimizers meet
+    decide. If there is none, the second rival counts only if it is not much worse, as a poor learning rate is.
+    A rival whose best configurations are unstable or learnt nothing counts only if that is true of all.
     """
     workloads = _collect_attainments(measured)
     if not workloads:
         return float("nan")
-    contested = [optimizers for optimizers in workloads if len(optimizers) > 1]
+    contested = [rivals for rivals in workloads if len({optimizer for optimizer, _ in rivals}) > 1]
     healthy_costs = []
     failed_costs = []
-    for optimizers in contested or workloads:
-        for attainments in optimizers.values():
-            near_best = _select_near_best(attainments, NEAR_PROGRESS, NEAR_VALUE)
-            costs = [attainment.cost for attainment in near_best if not attainment.has_failed]
-            if not costs:
-                failed_costs.append(min(attainment.cost for attainment in near_best))
-            elif contested:
-                healthy_costs.append(min(costs))
-            else:
-                healthy_costs += costs + _list_leading_costs(attainments)
+    for rivals in contested or workloads:
+        ranking = sorted(map(_select_best, rivals.values()))
+        leaders = [attainment for attainment in ranking if not attainment.has_failed][:2]
+        if leaders and not contested:
+            leaders = _select_near_best(leaders, RUNNER_UP_PROGRESS, RUNNER_UP_VALUE)
+        healthy_costs += [attainment.cost for attainment in leaders]
+        failed_costs += [attainment.cost for attainment in ranking[:2]]
     return _shorten_target(measured, max(healthy_costs or failed_costs))
 
 
@@ -68,16 +68,16 @@ def _shorten_target(measured: Sequence[Measured], cost: float) -> float:
     return next((target for target in rounded if list_times(target) == times), sign * cost)
 
 
-def _collect_attainments(measured: Sequence[Measured]) -> list[dict[str, list[Attainment]]]:
-    """Return each optimizer's attainments on each workload. Budgets are pooled, so a short trial lowers no target."""
-    workloads: dict[Key, dict[str, list[Attainment]]] = {}
+def _collect_attainments(measured: Sequence[Measured]) -> list[Rivals]:
+    """Return each rival's attainments on each workload. Budgets are pooled, so a short trial lowers no target."""
+    workloads: dict[Key, Rivals] = {}
     for one in measured:
         attainment = _measure_attainment(one)
         if attainment is None:
             continue
         workload = identify_workload(one.configuration, ignored=(*BUDGETS, "stop.", "evaluate."))
-        optimizers = workloads.setdefault(workload, {})
-        optimizers.setdefault(one.configuration.optimizer, []).append(attainment)
+        rivals = workloads.setdefault(workload, {})
+        rivals.setdefault((one.configuration.optimizer, one.configuration.rival), []).append(attainment)
     return list(workloads.values())
 
 
@@ -94,11 +94,10 @@ def _measure_attainment(measured: Measured) -> Attainment | None:
     return max(healthy or attainments, key=lambda attainment: attainment.cost, default=None)
 
 
-def _list_leading_costs(attainments: Sequence[Attainment]) -> list[float]:
-    """Return the cost of the best healthy configuration, and of the runner-up unless that is much worse."""
-    ranking = sorted(attainment for attainment in attainments if not attainment.has_failed)
-    leaders = _select_near_best(ranking[:2], RUNNER_UP_PROGRESS, RUNNER_UP_VALUE)
-    return [attainment.cost for attainment in leaders]
+def _select_best(attainments: Sequence[Attainment]) -> Attainment:
+    """Return a rival's best healthy configuration, or its best failed one if no healthy one comes near that."""
+    near_best = _select_near_best(attainments, NEAR_PROGRESS, NEAR_VALUE)
+    return min(near_best, key=lambda attainment: (attainment.has_failed, attainment.cost))
 
 
 def _select_near_best(attainments: Sequence[Attainment], progress_share: float, value_share: float) -> list[Attainment]:

@@ -2,10 +2,13 @@
 
 import json
 import math
+import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 MOST = 2**31 - 1  # whole numbers have to fit into an int32
+MOMENTA = re.compile(r"momentum|beta|^b\d$")  # found in the names of such settings
+STEP_SIZES = re.compile(r"rate|lr|step_size|eta")
 
 
 class Check(NamedTuple):
@@ -170,3 +173,9 @@ def changed(config: Mapping[str, Any], values: Mapping[str, Any]) -> dict[str, A
         first, dot, rest = name.partition(".")
         after[first] = changed(after[first], {rest: value}) if dot else value
     return after
+
+
+def is_step_size(key: str) -> bool:
+    """Return whether a setting is named like a step size, as `local.learning_rate` is."""
+    name = key.rpartition(".")[2]
+    return bool(STEP_SIZES.search(name)) and not MOMENTA.search(name)

@@ -1,7 +1,6 @@
 """What a YAML file would say of an optimizer, an inner optimizer or another part, read from its function."""
 
 import inspect
-import re
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
@@ -16,13 +15,11 @@ from distopt.optimizers.local import others
 from distopt.plugins import parts
 from distopt.rules import DistributedOptimizer, layout
 from distopt.schema.choices import packaged
-from distopt.settings import number, shown
+from distopt.settings import MOMENTA, STEP_SIZES, number, shown
 
 WINDOW, WINDOWS = 10, (1, 50, "log")  # as the packaged asynchronous methods have them
 RESERVED = ("name", "tune", "defaults")  # keys of a group's file that are no arguments
-MOMENTA = re.compile(r"momentum|beta|^b\d$")
 OPTAX_MOMENTA = ("b1", "momentum")  # what the functions of optax call the decay of their first moment
-STEP_SIZES = re.compile(r"rate|lr|step_size|eta")
 DECLARATIONS = ("local", "min_rounds", "includes")  # under `tune`, beside the search spaces
 
 

@@ -9,11 +9,11 @@ from enum import IntEnum
 
 import numpy as np
 
-from distopt.config.signatures import MOMENTA, STEP_SIZES
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.refine import FIRST, RATE, find_span
 from distopt.search.tuning.starts import STRIDE, WINDOW
 from distopt.search.tuning.walk import Proposal, Stage, Walk
+from distopt.settings import MOMENTA, is_step_size
 from distopt.tasks.metric_names import is_score
 
 BRACKET, SCAN, PROBE = "bracket", "scan", "probe"  # origins
@@ -57,7 +57,7 @@ def group_step_sizes(walk: Walk, setting: Overrides) -> list[list[str]]:
         span = find_span(space[key])
         if key == RATE:
             rates.append(key)
-        elif STEP_SIZES.search(name := key.rpartition(".")[2]) and not MOMENTA.search(name):
+        elif is_step_size(key):
             named.append(key)
         elif span and span.log:
             others.append(key)

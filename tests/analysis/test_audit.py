@@ -141,6 +141,7 @@ def test_the_same_runs_give_the_same_findings_through_a_sweep_and_a_tuning(tmp_p
     for goal in (GOAL, FINAL):
         of_tuning = list_findings(compare_tuning(tmp_path, goal), goal)
         of_sweep = {(kind, words.replace(" compression=int8", "")) for kind, words in list_findings(swept, goal)}
+        of_sweep = {found for found in of_sweep if found[0] != "untuned"}
         if goal is GOAL:
             assert of_tuning == ({expected} if expected else set())
             of_sweep = {found for found in of_sweep if not SET_BY_SEARCH.search(found[1])}

@@ -187,7 +187,7 @@ def test_final_values_are_compared_on_each_workload(tmp_path):
             write_run(tmp_path, name, final + 0.002 * seed * (1 + (final == 0.89)), seed=seed, workers=workers)
     assert read_statements(tmp_path, is_timed=False) == [
         "4 workers: ADAG and AGN are tied.",
-        "8 workers: AGN wins. Behind: ADAG ends 0.0950 ± 0.0039 lower.",
+        "8 workers: AGN leads. Behind: ADAG ends 0.0950 ± 0.0039 lower.",
     ]
 
 

@@ -105,6 +105,6 @@ def test_a_sweeps_table_fits_the_terminal_in_one_piece(tmp_path, width, has_effi
 @pytest.mark.slow
 def test_a_long_screen_has_empty_lines_between_its_parts(tmp_path):
     screen = render_screen(compare_sweep(tmp_path, (2, 3, 4, 5, 6, 7), METHODS, seeds=1), ["report: …"])
-    caption, table, *_, closing = screen.split("\n\n")
+    _, caption, table, *_, closing = screen.split("\n\n")
     assert len(screen.splitlines()) > 33
     assert ("─" in caption, "─" in table, closing) == (False, True, "report: …")

@@ -5,7 +5,6 @@ from collections.abc import Iterator, Sequence
 from distopt.analysis.budgets import is_undertrained, suggest_longer_sweep
 from distopt.analysis.comparison.contenders import RELEASE
 from distopt.analysis.comparison.grouping import Group, rank_values
-from distopt.analysis.comparison.untuned import list_untuned
 from distopt.analysis.findings import Finding
 from distopt.analysis.tuning.recovered import stored_audit
 from distopt.errors import listed
@@ -15,10 +14,6 @@ from distopt.runs.results import Run
 
 def audit_group(group: Group) -> Iterator[Finding]:
     """Yield the findings on how the settings of a sweep were chosen."""
-    if untuned := list_untuned(group):
-        is_all = len(untuned) == len({run.optimizer for run in group.runs})
-        fact = "nothing was tuned" if is_all else f"{listed(untuned, 5)} had only untuned defaults"
-        yield Finding("untuned", None, f"{fact}, and better learning rates may change the order; use `distopt tune`")
     has_winner, lines = stored_audit(group.runs) or (True, [])  # of final runs that were taken out of an old tuning
     if not has_winner:
         yield Finding("audit", None, "; ".join(["the audit of their tuning names no winner", *lines]))

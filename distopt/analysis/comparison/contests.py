@@ -22,6 +22,7 @@ from distopt.analysis.comparison.grouping import (
     split_name,
 )
 from distopt.analysis.comparison.rows import measure
+from distopt.analysis.comparison.untuned import find_untuned
 from distopt.analysis.comparison.varied import list_row_settings, name_setting
 from distopt.analysis.evidence import BySeed
 from distopt.analysis.goal import Goal
@@ -85,10 +86,17 @@ def rank_sweep(group: Group, goal: Goal, methods: Methods) -> Iterator[Standings
     rivals = name_workload_rivals(group, methods)
     for title, configurations in workloads.items():
         entries = _enter_workload(configurations, goal, rivals)
-        standings = rank_entries(entries, goal)
+        standings = rank_entries(entries, goal).add_findings(find_untuned(_group_by_rival(configurations, rivals)))
         standings = audit_standings(standings.add_findings(find_edges(standings, configurations)), goal, entries)
         setups = read_setups([run for configuration in configurations for run in configuration.runs])
         yield standings._replace(workload=group.name.add_settings(title), setups=setups)
+
+
+def _group_by_rival(configurations: Sequence[Configuration], methods: Methods) -> dict[Label, list[Configuration]]:
+    by_rival: dict[Label, list[Configuration]] = {}
+    for configuration in configurations:
+        by_rival.setdefault(methods[configuration.runs].rival, []).append(configuration)
+    return by_rival
 
 
 def _enter_workload(configurations: Sequence[Configuration], goal: Goal, methods: Methods) -> list[Entry]:

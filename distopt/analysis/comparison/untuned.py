@@ -1,30 +1,44 @@
-"""Whether a comparison ranks optimizers with their default hyperparameters."""
+"""The rivals of a sweep that ran with a single step size, and so were not tuned."""
 
-from functools import cache
-from typing import Any
+from collections.abc import Iterator, Mapping, Sequence
 
-from distopt.analysis.comparison.grouping import Group
+from distopt.analysis.comparison.grouping import Configuration, settings
+from distopt.analysis.findings import Finding
+from distopt.analysis.labels import Label
+from distopt.errors import listed
+from distopt.runs.commands import read_commands
 from distopt.runs.results import Run
-from distopt.schema.choices import descriptions, packaged
-from distopt.settings import flat
+from distopt.settings import is_step_size
+
+GROUPS = ("optimizer.", "local.")  # whose step sizes are those of a method
 
 
-def list_untuned(group: Group) -> list[str]:
-    """Return the optimizers that ran with nothing but their defaults, if several are compared."""
-    names = dict.fromkeys(run.optimizer for run in group.runs)
-    tuned = {run.optimizer for run in group.runs if not _has_defaults(run)}
-    return [name for name in names if name not in tuned] if len(names) > 1 else []
+def find_untuned(rivals: Mapping[Label, Sequence[Configuration]]) -> Iterator[Finding]:
+    """Yield a finding if some of the rivals on a workload have tried only one step size."""
+    tried: dict[Label, set[frozenset[tuple[str, str]]]] = {}
+    for rival, configurations in rivals.items():
+        tried.setdefault(_omit_step_sizes(rival), set()).update(map(_read_step_sizes, configurations))
+    untuned = []
+    for rival, configurations in rivals.items():
+        if len(tried[_omit_step_sizes(rival)]) == 1 and not _is_final(configurations[0].runs[0]):
+            untuned.append(rival)
+    if untuned and len(rivals) > 1:
+        is_all = len(untuned) == len(rivals)
+        fact = "nothing was tuned" if is_all else f"only one step size ran for {listed(untuned, 5)}"
+        yield Finding("untuned", None, f"{fact}, and better learning rates may change the order; use `distopt tune`")
 
 
-def _has_defaults(run: Run) -> bool:
-    """Return whether a run has the packaged hyperparameters; a final run of a tuning has chosen them."""
-    if run.config.get("held_out") == "test":
-        return False
-    given = flat({group: run.config[group] for group in ("optimizer", "local")})
-    defaults = [_defaults(group, str(run.config[group]["name"])) for group in ("optimizer", "local")]
-    return all(defaults) and all(given.get(key, value) == value for each in defaults for key, value in each.items())
+def _omit_step_sizes(rival: Label) -> Label:
+    """Return a rival's name without step sizes, which it has if these race each other."""
+    return rival.omit_settings(list(filter(is_step_size, rival.settings)))
 
 
-@cache
-def _defaults(group: str, name: str) -> dict[str, Any]:
-    return flat({group: packaged(f"{group}/{name}")}) if name in descriptions(group) else {}
+def _read_step_sizes(configuration: Configuration) -> frozenset[tuple[str, str]]:
+    given = settings(configuration.runs[0])
+    return frozenset((key, value) for key, value in given.items() if key.startswith(GROUPS) and is_step_size(key))
+
+
+def _is_final(run: Run) -> bool:
+    """Return whether a run is a final one of a tuning, which has chosen its step size."""
+    is_swept = any(command.is_sweep for command in read_commands(run.folder))
+    return run.config.get("held_out") == "test" and not is_swept

@@ -11,6 +11,7 @@ def register() -> None:
     OmegaConf.register_new_resolver("default_epochs", choose_epochs, replace=True)
     OmegaConf.register_new_resolver("first_found", first_found, replace=True)
     OmegaConf.register_new_resolver("inverse", inverse, replace=True)
+    OmegaConf.register_new_resolver("reset_if", lambda needed: "reset" if needed else "keep", replace=True)
     OmegaConf.register_new_resolver("workers_times", multiply_workers, replace=True)
 
 

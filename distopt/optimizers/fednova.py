@@ -21,7 +21,7 @@ Example: cluster=heterogeneous
 Source: J. Wang et al., "Tackling the Objective Inconsistency Problem in Heterogeneous Federated Optimization", 2020
 (arXiv:2007.07481), and its code.
 Differences: the share of a client's samples takes the place of 1/n, unless `clients.weighting=equal`. An inner
-optimizer with momentum needs `local.on_pull=reset`, as the authors' code clears momentum at every average. The form for
+optimizer with momentum gets `local.on_pull=reset`, as the authors' code clears momentum at every average. The form for
 a proximal term is left out.
 """
 

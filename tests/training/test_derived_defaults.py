@@ -49,7 +49,9 @@ def test_a_method_without_its_addition_is_fedavg(train, words):
 
 @pytest.mark.slow
 def test_fednova_takes_the_momentum_of_its_inner_optimizer(train):
-    run = train("optimizer=fednova local=momentum local.momentum=0.7 local.on_pull=reset steps=10")
+    run = train("optimizer=fednova local=momentum local.momentum=0.7 steps=10")
+    assert run.config["local"]["on_pull"] == "reset"
+    assert compose(["optimizer=fednova", "local=adam"]).local.on_pull == "keep"
     assert run.config["optimizer"]["momentum"] == 0.7
 
 
@@ -57,7 +59,7 @@ def test_fednova_takes_the_momentum_of_its_inner_optimizer(train):
 @pytest.mark.parametrize(
     ("words", "remedy"),
     [
-        ("optimizer=fednova local=momentum", "set local.on_pull=reset"),
+        ("optimizer=fednova local=momentum local.on_pull=keep", "set local.on_pull=reset"),
         ("optimizer=fednova optimizer.momentum=0.5", "has the momentum 0; leave it out"),
         ("optimizer=sandblaster model=mlp model.dropout=0.1", "set model.dropout=0"),
     ],

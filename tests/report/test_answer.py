@@ -235,6 +235,7 @@ def test_runs_with_different_budgets_get_no_common_longer_one(tmp_path):
     for epochs in (1, 2):
         write_run(tmp_path, "agn", arrival_s=30, epochs=epochs)
     assert read_caveats(tmp_path)["budget"] == "2 of these 2 runs were still improving."
+    assert "budget" not in read_caveats(tmp_path, target=0.2), "both hold that early"
 
 
 @pytest.mark.parametrize(

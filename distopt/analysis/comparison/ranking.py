@@ -7,7 +7,7 @@ from distopt.analysis.comparison.contests import Methods, name_methods, name_wor
 from distopt.analysis.comparison.grouping import Group
 from distopt.analysis.comparison.tuned import rank_tuning
 from distopt.analysis.findings import Finding
-from distopt.analysis.goal import Goal
+from distopt.analysis.goal import HOLD, Goal
 from distopt.analysis.standings import Ranking, Standings
 from distopt.runs.results import Run
 
@@ -20,16 +20,16 @@ def rank_groups(groups: Sequence[Group], goals: Sequence[Goal]) -> Ranking:
     methods = name_methods(sweeps)
     asked = [(group, goal) for group, goal in zip(groups, goals, strict=True) if not group.tuning]
     pools = pool_sweeps(asked, methods)
-    workloads = [standings for group, goal in pools for standings in _rank_and_audit(group, goal, methods)]
+    ranked = [(standings, goal) for group, goal in pools for standings in _rank_and_audit(group, goal, methods)]
     shared_findings = list(audit_releases([run for group in groups for run in group.runs]))
     if len(pool_sweeps([(group, goal._replace(target=None)) for group, goal in asked], methods)) < len(pools):
         shared_findings.append(OWN_TARGETS)
     for group, goal in zip(groups, goals, strict=True):
-        workloads += rank_tuning(group, goal) if group.tuning else ()
+        ranked += [(standings, goal) for standings in rank_tuning(group, goal)] if group.tuning else ()
     if sum(len(group.configurations) for group in groups) > 1:
-        shown = _list_runs(filter(_depends_on_ends, workloads))
+        shown = _list_runs(standings for standings, goal in ranked if _depends_on_ends(standings, goal))
         shared_findings += audit_budget(shown, [run for group in sweeps for run in group.runs])
-    workloads = [standings.add_findings(shared_findings) for standings in workloads]
+    workloads = [standings.add_findings(shared_findings) for standings, _ in ranked]
     rows: list[str] = [method.rival for group, _ in pools for method in name_workload_rivals(group, methods).values()]
     rows += [each.name for group in groups for each in group.configurations if each.runs not in methods]
     return Ranking.join(workloads, rows)
@@ -41,9 +41,13 @@ def _rank_and_audit(group: Group, goal: Goal, methods: Methods) -> list[Standing
     return [standings.add_findings(of_group) for standings in workloads]
 
 
-def _depends_on_ends(standings: Standings) -> bool:
-    """Return whether the ends of the runs decide a table: its final values, or the default target of a sweep."""
-    return not (standings.measure.is_timed and standings.places[0].entry.selection.searches)
+def _depends_on_ends(standings: Standings, goal: Goal) -> bool:
+    """Return whether the ends of the runs decide a table: its final values, or a target that a sweep holds late."""
+    if goal.target is None:
+        return True
+    if standings.places[0].entry.selection.searches:
+        return False
+    return any(run.summary["time_s"] < HOLD * goal.measure_time_to_hold(run) for run in _list_runs([standings]))
 
 
 def _list_runs(workloads: Iterable[Standings]) -> list[Run]:

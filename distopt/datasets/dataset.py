@@ -54,6 +54,7 @@ class Dataset(NamedTuple):
     augmented: bool = False  # whether training samples are random, see `distopt.datasets.mapped.DRAW`
     collate: Any = None  # makes the user's batches, where samples are only their numbers; see `objects.collated`
     origin: Any = None  # how samples that stay in files were read; see `copies`
+    own_split: str | None = None  # which is held out, if the source has both a `validation` and a `test` split
 
     def encoded(self, **parts: Any) -> "Dataset":
         """Return the data set with more parts of its encoding."""

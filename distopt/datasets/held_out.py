@@ -93,12 +93,13 @@ def divided(data: Dataset, part: str | None) -> Dataset:
 
     Settings are chosen on one part, and reported on the other. Each has about half of every class, or of every user's
     text; one long text is cut in the middle, and other data are divided at random. An empty part stays as it is.
+    So does a source's own validation or test split, if it has both.
 
     Raises:
         DataError: one sample cannot be divided.
     """
     size = length(data.validation)
-    if part is None or not size:
+    if part is None or not size or data.own_split:
         return data
     if data.kind == "classes":
         first, second = stratified(data.validation[1][:], 0.5)

@@ -32,6 +32,8 @@ def load_dataset(spec: DataSpec[Any], pretrained: Pretrained) -> Dataset | None:
     raw: RawSamples = reader.read(spec, pretrained, notes)
     split = hold_out(raw.parts, raw.holdout, spec.validation_fraction)
     data = raw.assemble(split)
+    if raw.has_both_splits:
+        data = data._replace(own_split="test" if spec.takes_test else "validation")
 
     fitting = Fitting(spec, pretrained.source, notes, raw_features=data.train[0])
     for transform_type in raw.transforms:

@@ -15,3 +15,4 @@ class RawSamples(NamedTuple):
     assemble: Callable[[Split], Dataset]  # encodes the targets of the split samples, and describes them
     holdout: Holdout = Holdout()
     transforms: Sequence[type[Transform]] = ()  # of the features, in order
+    has_both_splits: bool = False  # one to validate and one to test on, of which `DataSpec.takes_test` has chosen

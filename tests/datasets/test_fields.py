@@ -70,12 +70,12 @@ def loaded(made, *words):
 def test_types_axes_and_nesting_stay():
     views = [np.ones((3, 2, 4), np.uint8), np.ones(2)]
     samples = [{"views": views, "ids": [i, 7], "on": np.array([True]), "text": "a"} for i in range(5)]
-    data = loaded({"test": samples[:1], "train": samples, "validation": samples[:2]})
+    data = loaded({"extra": samples[:1], "train": samples, "validation": samples[:2]})
     batch = data.structure.nested(choose_example(data).batch)
     assert (data.kind, data.size, len(data.validation[0]), [*batch]) == ("arrays", 5, 2, ["views", "ids", "on"])
     arrays = *batch["views"], batch["ids"], batch["on"]
     assert [(a.dtype, a.shape[1:]) for a in arrays] == [("u1", (3, 2, 4)), ("f4", (2,)), ("i8", (2,)), ("?", (1,))]
-    assert all(words in " ".join(data.told) for words in ("does not get text", "split test is not used"))
+    assert all(words in " ".join(data.told) for words in ("does not get text", "split extra is not used"))
 
 
 def test_sequences_are_padded_to_the_longest_of_both_sets():

@@ -52,7 +52,7 @@ class Factory:
 
     @cached_property
     def splits(self) -> dict[str, Any]:
-        """The data sets by name: that for training, perhaps that for validation, and then unused ones."""
+        """The data sets by name: that for training, perhaps that for validation, and then the others."""
         if (make := plugins.find("datasets", *self._named)) is None:
             way = "name it as module:factory, as file.py:factory, or by an entry point distopt.datasets"
             raise DataError(f"{self.where}: no such factory; {way}")
@@ -62,6 +62,11 @@ class Factory:
         if self._seeded and not had_torch and "torch" in sys.modules:  # whose generator was not there to be seeded
             made = self._call(make)
         return _splits(made, self.where)
+
+    @property
+    def has_both_splits(self) -> bool:
+        """Whether it has a test split besides the one for validation."""
+        return "test" in [*self.splits][2:]
 
     def _call(self, make: Callable[..., Any]) -> Any:
         with randomness.borrowed(randomness.generators(make) if self._seeded else []):
@@ -169,12 +174,15 @@ def _require_indexable(samples: Any, where: str) -> None:
         )
 
 
-def opened(options: ObjectOptions, *, seeded: bool) -> list[Source]:
-    """Return the data set to train on, and that to validate on if there is one; raises ConfigError."""
+def opened(spec: ObjectSpec, *, seeded: bool) -> list[Source]:
+    """Return the data set to train on, and the held-out one if there is one; raises ConfigError."""
+    options = spec.options
     factories = [Factory(options, key, seeded) for key in ("factory", "validation_factory") if getattr(options, key)]
     found = [Source(factory, split) for factory in factories for split in [*factory.splits][:2]]
     if len(found) > 2:
         raise DataError(f"{factories[1].where}: a factory already returns a validation set; leave this setting out")
+    if spec.takes_test and factories[0].has_both_splits:
+        return [found[0], Source(factories[0], "test")]
     return found
 
 

@@ -18,12 +18,17 @@ from distopt.records import Kind, split_prefix
 MOST = 100_000  # samples that are looked at
 
 
-def baseline(data: Dataset | None, goal: Goal) -> tuple[float, str] | None:
-    """Return `trivial` on the easier of the halves that a tuning evaluates; `data` has all held-out samples."""
+def baseline(data: Dataset | None, goal: Goal, test: Dataset | None = None) -> tuple[float, str] | None:
+    """Return `trivial` on the easier of the parts that a tuning evaluates.
+
+    `data` has all held-out samples, unless `test` has those of the source's own test split.
+    """
     if data is None or not length(data.validation):
         return trivial(data, goal.metric.name)
-    halves = {part: trivial(divided(data, part), goal.metric.name) for part in ("validation", goal.reported_on)}
-    found = [(each[0], f"{each[1]} on the {part} half") for part, each in halves.items() if each]
+    parts = {part: divided(data, part) for part in ("validation", goal.reported_on)} | ({"test": test} if test else {})
+    values = {part: trivial(samples, goal.metric.name) for part, samples in parts.items()}
+    noun = "split" if data.own_split else "half"
+    found = [(each[0], f"{each[1]} on the {part} {noun}") for part, each in values.items() if each]
     return min(found, key=lambda each: goal.sign * each[0], default=None)
 
 

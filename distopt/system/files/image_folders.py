@@ -7,7 +7,8 @@ from pathlib import Path
 
 SUFFIXES = (".avif", ".bmp", ".gif", ".jfif", ".jpeg", ".jpg", ".pgm", ".png", ".ppm", ".tif", ".tiff", ".webp")
 TRAINING = ("train", "training")  # names of the subfolders of a data set that is split already
-HELD_OUT = ("validation", "valid", "val", "dev", "test", "testing")  # in order of preference
+TEST = ("test", "testing")
+HELD_OUT = ("validation", "valid", "val", "dev", *TEST)  # in order of preference
 HIDDEN = (".", "__MACOSX", "@eaDir")  # beginnings of names that systems add
 OTHERS = ("config.json", "state.json", "run.json")  # mark a model, a table and a run, which may have figures
 

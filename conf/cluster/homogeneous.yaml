@@ -5,7 +5,7 @@ name: homogeneous
 start_s: 0.0  # seconds before the first local step
 proxy_for: null  # parameters of a larger model that this one stands for: messages, and steps on an accelerator, take that one's time
 step:
-  seconds: null  # mean of one local step; null: its FLOPs on one core of 100 GFLOP/s, but at least 0.01
+  seconds: null  # mean of one local step; null: its FLOPs on an H100, but at least 0.01 per 32 samples
   accelerator: null  # a name such as a100: `seconds` then follows from the model's FLOPs; here: predict and advise time a step
   mfu: 0.4  # model FLOPs utilisation: the share of the accelerator's dense peak, in the model's precision, that a step achieves
   law: gamma  # deterministic, gamma, exponential, lognormal, pareto or trace; decides the shape of the staleness

@@ -11,6 +11,8 @@ defaults:
   - override /cluster: homogeneous
 workers: 4
 batch_size: 16
+cluster:  # as in the published results
+  step: {seconds: 0.01}
 tokens: 2000000
 local:
   learning_rate: 0.003

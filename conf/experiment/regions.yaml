@@ -12,6 +12,8 @@ defaults:
   - override /cluster: regions
 workers: 4
 batch_size: 16
+cluster:  # as in the published results
+  step: {seconds: 0.01}
 tokens: 2000000
 optimizer:
   window: 5

@@ -14,6 +14,9 @@ defaults:
   - override /cluster: wan
 workers: 4
 epochs: 2
+cluster:  # as in the published results
+  step: {seconds: 0.01}
+  network: {collective: server}
 optimizer:  # model averaging by updates, which needs no momentum
   window: 20
   learning_rate: 1.0

@@ -33,7 +33,8 @@ ACCELERATORS = {
     "tpu_v5e": Peaks(197, 197, 33),
 }
 HERE = "here"  # in place of an accelerator: a step is timed on this machine
-LEAST_STEP_S = 0.01  # of a step whose time is not given; a small network takes about that on one core
+LEAST_STEP_S, LEAST_STEP_SAMPLES = 0.01, 32  # a step whose time is not given takes at least so long for so many
+USUAL_ACCELERATOR = "h100"  # on which it takes longer, if it has enough operations
 
 
 def _sane(check: Check) -> Check:

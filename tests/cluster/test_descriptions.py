@@ -53,7 +53,7 @@ def test_a_timed_step_is_printed_and_used(predicted):
 
 def test_a_pipeline_adds_its_bubble(predicted):
     words = "model=gpt dataset=pydoc batch_size=8 micro_batch_size=2 launcher.devices_per_worker=2"
-    assert predicted(f"{words} model.sharding=pipeline")["compute_s"] == pytest.approx(0.0125)
+    assert predicted(f"{words} model.sharding=pipeline")["compute_s"] == pytest.approx(1.25 * 0.0025)
 
 
 @pytest.mark.parametrize(

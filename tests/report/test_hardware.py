@@ -7,6 +7,7 @@ from distopt.analysis.comparison.sources import gather
 from distopt.config import compose, validate
 from distopt.report.answer.caption import summarize_method, write_caption
 from distopt.report.labels import choose_names
+from scripts.tools import folders
 from tests.report.comparison.curves import write_run
 
 
@@ -42,3 +43,19 @@ def test_of_several_clusters_the_free_one_is_named(tmp_path):
     for cluster in ("wan", "stragglers"):
         write_on(tmp_path, f"cluster={cluster}")
     assert "messages take no time with cluster=stragglers;" in read_captions(tmp_path)[0]
+
+
+@pytest.mark.parametrize(
+    ("overrides", "recorded", "phrase"),
+    [
+        ("", (0.01, 0.01), "steps of 0.01 s"),
+        ("", (0.08, 0.005), "steps of 0.005 to 0.08 s"),
+        ("cluster.step.seconds=0.2", (0.2, 0.2), "steps of 0.2 s"),
+        ("cluster=thesis", (None, None), "steps of 0.359 s"),
+    ],
+)
+def test_the_time_of_a_step_is_given_once(tmp_path, overrides, recorded, phrase):
+    for name, step_s in zip(("agn", "adag"), recorded, strict=True):
+        write_on(tmp_path, overrides, name, folders.info(step_s=step_s))
+    for caption in read_captions(tmp_path):
+        assert (phrase in caption, caption.count("steps of")) == (True, 1)

@@ -107,11 +107,14 @@ def test_the_portions_of_sandblaster_cover_the_training_set(words, window):
 
 
 @pytest.mark.slow
-def test_a_step_takes_its_operations_on_one_core_unless_its_time_is_given():
+def test_a_step_takes_the_time_of_its_samples_or_of_its_operations_on_a_gpu_unless_its_time_is_given():
     wide = "model.hidden=[1024,1024] batch_size="
-    flops = 2 * 1024 * (2 * 64 * 1024 + 3 * 1024 * 1024 + 3 * 1024 * 10)
-    assert step_seconds(outline(configure(f"{wide}1024"))) == pytest.approx(flops / 1e11, rel=0.01)
-    assert step_seconds(outline(configure(f"{wide}8"))) == 0.01
+    assert step_seconds(outline(configure(f"{wide}1024"))) == 0.32
+    assert step_seconds(outline(configure(f"{wide}8"))) == 0.0025
+    assert step_seconds(outline(configure("model=booth dataset=none steps=1 batch_size=8"))) == 0.01
+    flops = 2 * 8 * (2 * 64 * 1024 + 3 * 1024 * 1024 + 3 * 1024 * 10) * 1e12 / (66 * 1024 + 1024 * 1024 + 10 * 1025)
+    large = outline(configure(f"{wide}8 cluster.proxy_for=1e12"))
+    assert step_seconds(large) == pytest.approx(flops / (0.4 * 989e12), rel=0.01)
     assert step_seconds(outline(configure(f"{wide}1024 cluster.step.seconds=0.01"))) == 0.01
 
 

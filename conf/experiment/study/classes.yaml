@@ -8,6 +8,8 @@ dataset:
   partition: dirichlet
   alpha: 0.3
 batch_size: 16
+cluster:  # as in the published results
+  step: {seconds: 0.01}
 epochs: null
 steps: 100  # of every worker, however many samples it has
 evaluate:

@@ -13,6 +13,8 @@ dataset:
 model:
   noise: 0.3
 batch_size: 1
+cluster:  # as in the published results
+  step: {seconds: 0.01}
 epochs: null
 steps: 200
 evaluate:

@@ -9,6 +9,8 @@ model:
   width: 8
   norm: batch
 batch_size: 16
+cluster:  # as in the published results
+  step: {seconds: 0.01}
 epochs: 6
 evaluate:
   points: 10

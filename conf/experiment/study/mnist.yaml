@@ -10,6 +10,8 @@ dataset:
 model:
   hidden: [32]
 batch_size: 16
+cluster:  # as in the published results
+  step: {seconds: 0.01}
 epochs: null
 steps: 1000  # of every worker, however many samples it has
 evaluate:

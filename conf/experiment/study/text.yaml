@@ -13,6 +13,8 @@ model:
   layers: 1
   heads: 2
 batch_size: 8
+cluster:  # as in the published results
+  step: {seconds: 0.01}
 epochs: null
 tokens: 60000
 evaluate:

@@ -8,6 +8,8 @@ model:
   l2: 0.001
   optimum: true
 batch_size: 16
+cluster:  # as in the published results
+  step: {seconds: 0.01}
 epochs: 8
 evaluate:
   points: 12

@@ -75,8 +75,6 @@ def write_caption(ranking: Ranking, names: Names, best_mark: str = "Bold") -> st
         sentences.append("∞ or >: the target was not held")
     if not all(place.is_ranked for place in ranking.places):
         sentences.append(f"{ABSENT}: sends nothing, and is not ranked")
-    if any(standings.measure.axis == TIME for standings in timed) and (seconds := _find_step_seconds(ranking)):
-        sentences.append(f"A local step nominally takes {seconds} s")
     if sharing := _describe_shared_processors(ranking):
         sentences.append(sharing)
     sentences += _describe_selection(ranking, names)
@@ -105,17 +103,6 @@ def _describe_shared_processors(ranking: Ranking) -> str:
     return (ranks_times and describe_sharing(_list_runs(ranking))) or ""
 
 
-def _find_step_seconds(ranking: Ranking) -> str | None:
-    """Return the time of a simulated step in the whole table, unless it is that of an accelerator or a trace."""
-    shared = find_shared(_list_setups(ranking))
-    if "cluster.step.accelerator" in shared or shared.get("cluster.step.law") == "trace":
-        return None
-    if "cluster.step.seconds" in shared:
-        return shared["cluster.step.seconds"]
-    derived = {run.info.get("step_s") for run in _list_runs(ranking)}
-    return f"{seconds:g}" if len(derived) == 1 and (seconds := derived.pop()) else None
-
-
 def _list_setups(ranking: Ranking) -> list[Setup]:
     return [setup for standings in ranking.workloads for setup in standings.setups]
 
@@ -126,7 +113,7 @@ def _describe_conditions(ranking: Ranking, names: Names) -> str:
     phrases = [names.name_contender(names.only_optimizer or ""), *describe_experiment(setups, names.name_in_sentence)]
     if find_shared(setups).get(CLOCK) == "virtual" and not describe_quantity(ranking, names).startswith("Simulated"):
         phrases.append("simulated")
-    return ", ".join(filter(None, [*phrases, *describe_hardware(ranking)]))
+    return ", ".join(dict.fromkeys(filter(None, [*phrases, *describe_hardware(ranking)])))
 
 
 def _describe_statistics(ranking: Ranking) -> str:

@@ -5,16 +5,33 @@ from collections.abc import Sequence
 from distopt.analysis.setups import CLOCK, Setup
 from distopt.analysis.standings import Ranking
 from distopt.report.answer.wording import join_names
+from distopt.runs.results import Run
 from distopt.schema.costs import TIME
+from distopt.schema.titles import title_setting
 
-NETWORK = "cluster.network."
+NETWORK, STEP = "cluster.network.", "cluster.step.seconds"
 
 
 def describe_hardware(ranking: Ranking) -> list[str]:
     """Return a phrase for each assumption on which the simulated times of a table rest."""
     timed = [each for each in ranking.workloads if each.measure.is_timed and each.measure.axis == TIME]
     setups = [setup for each in timed for setup in each.setups if setup.settings.get(CLOCK) == "virtual"]
-    return list(filter(None, [_describe_free_network(setups)]))
+    runs = [run for each in timed for place in each.places for run in place.entry.runs]
+    return list(filter(None, [_describe_steps(setups, runs), _describe_free_network(setups)]))
+
+
+def _describe_steps(setups: Sequence[Setup], runs: Sequence[Run]) -> str:
+    """Return the mean time of a step, or the range of such times; nothing if a trace has them."""
+    if any(setup.settings.get("cluster.step.law") == "trace" for setup in setups):
+        return ""
+    seconds = {run.info["step_s"] for run in runs if run.info.get("step_s")}
+    if not seconds:  # the runs were removed, or are of a release that did not record it
+        given = [setup.settings for setup in setups if "cluster.step.accelerator" not in setup.settings]
+        seconds = {float(settings[STEP]) for settings in given if STEP in settings}
+    if not seconds:
+        return ""
+    ends = dict.fromkeys(f"{end:g}" for end in (min(seconds), max(seconds)))
+    return title_setting(STEP, " to ".join(ends))
 
 
 def _describe_free_network(setups: Sequence[Setup]) -> str:

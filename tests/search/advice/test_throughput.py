@@ -116,7 +116,7 @@ def test_utilisation_is_within_a_median_of_a_tenth_of_published_gpu_runs(tmp_pat
     ("words", "step_s"),
     [
         ("", 0.01),
-        ("--parameters 1e9", 6 * 1e9 * 32 / 1e11),
+        ("--parameters 1e11", round(6 * 1e11 * 32 / (0.4 * 989e12), 4)),
         ("--parameters 1e9 cluster.step.seconds=0.01", 0.01),
         ("--parameters 1e9 cluster=thesis", 0.359),
     ],

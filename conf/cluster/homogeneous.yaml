@@ -23,7 +23,7 @@ network:  # a message takes latency_s + bytes / bytes_per_s
   workers: {latency_s: null, bytes_per_s: null}  # lists with each worker's own link, both ways; a short list repeats; null: up and down
   shared: false  # true: messages under way share the server's port, as TCP connections do; each way by itself;
   # in gossip, a worker's messages always share its link
-  collective: server  # aggregation at a barrier: server, or an all-reduce algorithm: ring,
+  collective: auto  # aggregation at a barrier; auto: the faster of server and ring; server, or an all-reduce algorithm: ring,
   # doubling, halving, tree or hierarchical; their links are up and down, and server and shared have no effect
   requantize: false  # true: quantized commits take the time of an all-reduce that quantizes every partial sum; false: of an all-gather
   group_size: null  # hierarchical: workers with consecutive ranks that are close to each other

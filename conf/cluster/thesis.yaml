@@ -14,6 +14,8 @@ step:
 stragglers:  # for the rare long intervals
   chance: 0.00174
   factor: 4.0  # not fitted
+network:
+  collective: server  # always
 server:
   seconds: 0.376  # one commit in a server of Python threads, with transfer
   law: gamma

@@ -14,6 +14,7 @@ workers: 4
 batch_size: 16
 cluster:  # as in the published results
   step: {seconds: 0.01}
+  network: {collective: server}
 tokens: 1000000
 optimizer:
   window: 30

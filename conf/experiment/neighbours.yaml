@@ -15,6 +15,7 @@ epochs: null
 batch_size: 90  # all that a worker has: what is left is the bias of the method
 cluster:  # as in the published results
   step: {seconds: 0.01}
+  network: {collective: server}
 optimizer:
   window: 1
 dataset:

@@ -13,7 +13,7 @@ from distopt.datasets.absences import Absences, read_absences
 from distopt.datasets.tabular.numeric import NumericTable, read_table
 from distopt.errors import ConfigError
 from distopt.schema import SETTINGS, checks
-from distopt.schema.cluster import HERE, LEAST_STEP_S
+from distopt.schema.cluster import FASTER, HERE, LEAST_STEP_S
 from distopt.settings import flat, problem
 from distopt.system.files import formats
 
@@ -106,7 +106,7 @@ class Cluster(NamedTuple):
             name=settings["name"],
             queued_pull=given["server.pull"] == "queued",
             links=links,
-            colocated=bool(given["server.colocated"]) and network["collective"] == "server",
+            colocated=bool(given["server.colocated"]) and network["collective"] in (FASTER, "server"),
             straggles_per_step=given["stragglers.per"] == "step",
             absences=read_absences(given["failures.trace"]) if given["failures.trace"] else None,
             detection_s=given["failures.detection_s"],
@@ -199,7 +199,7 @@ def _trace_law(trace: Trace) -> Law:
 
 def _collective(network: Mapping[str, Any], up: Link, down: Link) -> Collective | None:
     """Return how workers add up their commits."""
-    if network["collective"] == "server":
+    if network["collective"] in (FASTER, "server"):
         return None
     local = _local(network, up, down)
     return Collective(network["collective"], slower(up, down), local, network["group_size"] or 1)

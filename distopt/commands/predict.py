@@ -32,6 +32,7 @@ def main(args: argparse.Namespace) -> int:
     from distopt.cluster import predict
     from distopt.config import compose, recorded, validate
     from distopt.launchers import disk, footprint, step_time
+    from distopt.launchers.exchange import choose_exchange
     from distopt.launchers.workload import cluster as cluster_of
     from distopt.launchers.workload import workload
     from distopt.models.pipeline import bubble
@@ -44,7 +45,7 @@ def main(args: argparse.Namespace) -> int:
 
     gpus.withhold()
     config = validate(recorded(args.overrides) or compose(args.overrides, args.config_dir))
-    experiment = outline(config, args.samples, args.parameters)
+    experiment = choose_exchange(outline(config, args.samples, args.parameters))
     cluster = cluster_of(experiment)
     require_runnable(experiment)
     load = workload(experiment)

@@ -1,8 +1,11 @@
 """What a cluster model assumes about steps and messages, in words, for runs, predictions and advice."""
 
 from distopt.launchers.workload import requantizes
+from distopt.rules import modes
 from distopt.schema.cluster import HERE
 from distopt.schema.overrides import Overrides
+from distopt.schema.simulated import COLLECTIVE
+from distopt.training.checks.collective import is_collective_dropped
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.step_time import (
     count_tokens,
@@ -45,6 +48,9 @@ def assumptions(experiment: Experiment) -> list[str]:
             f"cluster.proxy_for={large:g}: this model is a proxy; its messages take as long as those of a model with "
             f"{proxy_scale(experiment):,.4g} times its parameters, but convergence and recorded bytes are its own"
         )
+    if is_collective_dropped(experiment):
+        named = f"{COLLECTIVE}={modes.collective(experiment.config)}"
+        found.append(f"{named} has no effect: {experiment.spec.recipe.optimizer.label} cannot all-reduce its commits")
     if requantizes(experiment.spec) and experiment.spec.execution.has_collective:
         found.append(
             "cluster.network.requantize=true models only the time of a quantized all-reduce: training quantizes each "

@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from typing import Any, Literal
 
+from distopt.schema.cluster import FASTER
+
 ModeName = Literal["server", "shards", "allreduce", "regions", "gossip"]
 Config = Mapping[str, Any]
 COLOCATED = "cluster.server.colocated"
@@ -21,6 +23,8 @@ def is_colocated(config: Config) -> bool:
 def collective(config: Config) -> str:
     """Return the all-reduce algorithm, or `server`: `cluster.network.collective`, or a ring for `launcher.exchange`."""
     pattern = str(config["cluster"]["network"]["collective"])
+    if pattern == FASTER:  # until a simulation has timed both
+        pattern = "server"
     return "ring" if pattern == "server" and config["launcher"].get("exchange") == "allreduce" else pattern
 
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from distopt.errors import ResultsError
+from distopt.launchers.exchange import choose_exchange
 from distopt.launchers.forecast import describe_fit, fit_schedule
 from distopt.launchers.inprocess.engine_plan import plan_engine
 from distopt.launchers.interface import load_launcher
@@ -58,7 +59,7 @@ def count_shared_commits(longer: Experiment, run: "Run") -> int:
         shared_room = np.inf
     if (room < 0).any() or shared_room < 0 or _changes_engine(shorter, longer):
         return -1
-    if describe_fit(fit_schedule(shorter).clock) != describe_fit(longer.clock):
+    if describe_fit(fit_schedule(choose_exchange(shorter)).clock) != describe_fit(longer.clock):
         return -1
     taken_by_then = run.commits.groupby("worker")["steps"].cumsum().to_numpy()
     is_too_late = (taken_by_then > room[workers]) | (steps.cumsum() > shared_room)

@@ -11,6 +11,7 @@ from rich.console import Console
 from distopt import config as configuration
 from distopt.config.recorded import PROBABILITIES, adopt_stored_run
 from distopt.launchers import disk
+from distopt.launchers.exchange import choose_exchange
 from distopt.launchers.forecast import fit_schedule
 from distopt.launchers.interface import is_virtual, load_launcher
 from distopt.runner.resume import Cut, extend, pick_up, require_same_inputs
@@ -60,6 +61,7 @@ def build_runs(configs: Sequence[Config], resources: ExitStack, console: Console
     for config in configs:
         resumed = pick_up(config, resources) if config["resume"] else None
         experiment = _build_sibling(config, runs[0].experiment) if runs else _build_first(config, resources)
+        experiment = choose_exchange(experiment)
         experiment = fit_schedule(experiment, partial(console.print, markup=False, soft_wrap=True, highlight=False))
         if resumed and resumed.is_extended:
             resumed = extend(resumed, experiment)

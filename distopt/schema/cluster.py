@@ -6,7 +6,8 @@ from distopt.schema.fields import FILE, RESULTS, TRAINING, Setting, Text
 from distopt.settings import FLAG, WORD, Check, list_of, number, one_of, or_null, whole
 
 LAWS = ("deterministic", "gamma", "exponential", "lognormal", "pareto", "trace")
-COLLECTIVES = ("server", "ring", "doubling", "halving", "tree", "hierarchical")
+FASTER = "auto"  # of the server and a ring, in simulation
+COLLECTIVES = (FASTER, "server", "ring", "doubling", "halving", "tree", "hierarchical")
 
 
 class Peaks(NamedTuple):

@@ -4,12 +4,12 @@ from collections.abc import Mapping
 from typing import Any
 
 from distopt.schema.choices import descriptions, read_default_choices, read_defaults
-from distopt.schema.cluster import LEAST_STEP_S
+from distopt.schema.cluster import FASTER, LEAST_STEP_S
 from distopt.schema.overrides import Overrides
 from distopt.settings import flat
 
 COLLECTIVE = "cluster.network.collective"
-REAL_COLLECTIVES = ("server", "ring")
+REAL_COLLECTIVES = (FASTER, "server", "ring")
 SHARDING = ("cluster.server.count", "cluster.server.colocated")
 
 

@@ -22,7 +22,9 @@ from distopt.search.study.marks import compute_marks, describe_change
 from distopt.search.tune import plan_study
 
 STORED = Path(__file__).with_name("searches")
-FORMER_DEFAULTS = "budget=per_worker clients.weighting=equal cluster.step.seconds=0.01"
+FORMER_DEFAULTS = (
+    "budget=per_worker clients.weighting=equal cluster.step.seconds=0.01 cluster.network.collective=server"
+)
 #: made the stored tunings
 TUNE = (
     "tune launcher=sim model=booth dataset=none local.learning_rate=0.01 epochs=null workers=1 steps=20 optimizer=agn "

@@ -23,7 +23,8 @@ def test_an_override_counts_whatever_its_value_if_it_affects_results(overrides, 
 
 def test_an_experiment_counts_by_what_it_changes():
     assert combine(["experiment=thin", "compression=ef21"])[0].config.request == [
-        *("cluster.name", "compression.encoder.name", "compression.name", "dataset.name", "epochs", "launcher.name"),
+        *("cluster.name", "cluster.network.collective", "cluster.step.seconds"),
+        *("compression.encoder.name", "compression.name", "dataset.name", "epochs", "launcher.name"),
         *("model.name", "optimizer.learning_rate", "optimizer.momentum", "optimizer.name"),
     ]
 

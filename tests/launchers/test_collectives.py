@@ -54,7 +54,7 @@ def test_who_adds_up_changes_time_and_bytes_and_no_parameter(tmp_path: Path) -> 
 )
 def test_what_cannot_be_added_up_is_refused_before_training(tmp_path: Path, overrides: list[str], told: str) -> None:
     with pytest.raises(ConfigError, match=told) as caught:
-        run(tmp_path, "cluster.network.collective=ring", *overrides)
-    assert str(caught.value).startswith("cluster.network.collective=ring: ")
-    assert str(caught.value).endswith(", or cluster.network.collective=server")
+        run(tmp_path, "launcher.exchange=allreduce", *overrides)
+    assert str(caught.value).startswith("launcher.exchange=allreduce: ")
+    assert str(caught.value).endswith(", or launcher.exchange=server")
     assert not list(tmp_path.glob("*/commits*"))

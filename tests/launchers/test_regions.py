@@ -114,7 +114,7 @@ def test_regions_that_do_not_wait_lose_no_time_between_them() -> None:
             ["schedule=cosine", "schedule.clock=updates"],
             "updates optimizer=halos: it has regional servers",
         ),
-        (["cluster.network.collective=ring"], "set cluster.network.collective=server"),
+        (["launcher.exchange=allreduce"], "set launcher.exchange=server"),
         (["cluster.server.count=2"], "set cluster.server.count=1"),
     ],
 )

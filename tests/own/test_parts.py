@@ -316,4 +316,4 @@ def test_codes_are_summed_only_if_they_are_declared_and_found_to_add_up(exchange
     assert cluster(build_checked(chosen, "compression=parts.py")).collective.gathers
     edit("parts.py", "Compressor(encode, decode)", "Compressor(encode, decode, summable=True)")
     with pytest.raises(ConfigError, match="compression=parts:ternary do not add up to a code of their sum; leave out"):
-        build_checked(chosen, "compression=parts.py")
+        build_checked(chosen, "compression=parts.py launcher.exchange=allreduce")

@@ -11,8 +11,8 @@ from scripts.tools import folders
 from tests.report.comparison.curves import write_run
 
 
-def write_on(folder, overrides, name="agn", facts=None):
-    write_run(folder, name, facts=facts, cluster=validate(compose(f"launcher=sim {overrides}"))["cluster"])
+def write_on(folder, overrides, name="agn", facts=None, final=0.9):
+    write_run(folder, name, final, facts=facts, cluster=validate(compose(f"launcher=sim {overrides}"))["cluster"])
 
 
 def read_captions(folder, **options):
@@ -59,3 +59,18 @@ def test_the_time_of_a_step_is_given_once(tmp_path, overrides, recorded, phrase)
         write_on(tmp_path, overrides, name, folders.info(step_s=step_s))
     for caption in read_captions(tmp_path):
         assert (phrase in caption, caption.count("steps of")) == (True, 1)
+
+
+@pytest.mark.parametrize(
+    ("overrides", "modes", "phrase"),
+    [
+        ("cluster=wan", ("allreduce", "server"), "ring all-reduce (AGN) or parameter server (ADAG)"),
+        ("cluster=wan cluster.network.collective=tree", ("allreduce", "gossip"), ", tree all-reduce (AGN)"),
+        ("cluster=wan", ("server", "server"), ", parameter server"),
+        ("cluster=stragglers", ("server", "server"), "messages take no time"),
+    ],
+)
+def test_the_exchange_of_each_contender_is_named_unless_it_is_free(tmp_path, overrides, modes, phrase):
+    for name, mode, final in zip(("agn", "adag"), modes, (0.95, 0.9), strict=True):
+        write_on(tmp_path, overrides, name, folders.info(mode=mode), final)
+    assert f"{phrase};" in read_captions(tmp_path)[0]

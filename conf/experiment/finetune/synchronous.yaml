@@ -13,6 +13,7 @@ model:
 cluster:
   step:
     seconds: 0.2  # about that of one CPU core
+  network: {collective: server}  # as in the published results
 workers: 4
 batch_size: 2
 steps: 100

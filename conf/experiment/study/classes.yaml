@@ -10,6 +10,7 @@ dataset:
 batch_size: 16
 cluster:  # as in the published results
   step: {seconds: 0.01}
+  network: {collective: server}
 epochs: null
 steps: 100  # of every worker, however many samples it has
 evaluate:

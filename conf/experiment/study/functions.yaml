@@ -15,6 +15,7 @@ model:
 batch_size: 1
 cluster:  # as in the published results
   step: {seconds: 0.01}
+  network: {collective: server}
 epochs: null
 steps: 200
 evaluate:

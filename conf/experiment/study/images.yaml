@@ -11,6 +11,7 @@ model:
 batch_size: 16
 cluster:  # as in the published results
   step: {seconds: 0.01}
+  network: {collective: server}
 epochs: 6
 evaluate:
   points: 10

@@ -12,6 +12,7 @@ model:
 batch_size: 16
 cluster:  # as in the published results
   step: {seconds: 0.01}
+  network: {collective: server}
 epochs: null
 steps: 1000  # of every worker, however many samples it has
 evaluate:

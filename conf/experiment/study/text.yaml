@@ -15,6 +15,7 @@ model:
 batch_size: 8
 cluster:  # as in the published results
   step: {seconds: 0.01}
+  network: {collective: server}
 epochs: null
 tokens: 60000
 evaluate:

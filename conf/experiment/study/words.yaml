@@ -10,6 +10,7 @@ model:
 batch_size: 16
 cluster:  # as in the published results
   step: {seconds: 0.01}
+  network: {collective: server}
 epochs: 8
 evaluate:
   points: 12

@@ -27,6 +27,7 @@ cluster:
   step:
     seconds: 0.01
   network:  # a message takes as long as a step, so that exchanges overlap
+    collective: server
     up: {latency_s: 0.01}
     down: {latency_s: 0.01}
 stop:

@@ -14,6 +14,8 @@ optimizer:
 cluster:
   step:
     seconds: 0.01
+  network:
+    collective: server
 hydra:
   sweeper:
     params:

@@ -17,3 +17,5 @@ dataset:
   partition: shared  # dist-keras concatenated one copy of the data per epoch, and only then partitioned them
 cluster:
   start_s: 0.0  # without Spark's start, which would shift every curve and press ratios of areas towards 1
+  network:
+    collective: server

@@ -15,6 +15,8 @@ budget: per_worker  # as published
 cluster:
   step:
     seconds: 0.01
+  network:
+    collective: server
 clients:
   weighting: equal
 optimizer:

@@ -3,8 +3,9 @@
 from collections.abc import Sequence
 
 from distopt.analysis.setups import CLOCK, Setup
-from distopt.analysis.standings import Ranking
+from distopt.analysis.standings import Place, Ranking
 from distopt.report.answer.wording import join_names
+from distopt.report.labels import Names
 from distopt.runs.results import Run
 from distopt.schema.costs import TIME
 from distopt.schema.titles import title_setting
@@ -12,12 +13,34 @@ from distopt.schema.titles import title_setting
 NETWORK, STEP = "cluster.network.", "cluster.step.seconds"
 
 
-def describe_hardware(ranking: Ranking) -> list[str]:
+def describe_hardware(ranking: Ranking, names: Names) -> list[str]:
     """Return a phrase for each assumption on which the simulated times of a table rest."""
     timed = [each for each in ranking.workloads if each.measure.is_timed and each.measure.axis == TIME]
     setups = [setup for each in timed for setup in each.setups if setup.settings.get(CLOCK) == "virtual"]
     runs = [run for each in timed for place in each.places for run in place.entry.runs]
-    return list(filter(None, [_describe_steps(setups, runs), _describe_free_network(setups)]))
+    simulated = [each for each in timed if each.measure.is_simulated]
+    with_network = [each for each in simulated if not all(map(_has_free_network, each.setups))]
+    exchanges = _describe_exchanges([place for each in with_network for place in each.ranked], names)
+    return list(filter(None, [_describe_steps(setups, runs), _describe_free_network(setups), exchanges]))
+
+
+def _describe_exchanges(places: Sequence[Place], names: Names) -> str:
+    """Return who has a server and who a collective, as in `ring all-reduce (DiLoCo) or parameter server (ADAG)`."""
+    contenders: dict[str, dict[str, None]] = {}
+    for place in places:
+        for run in place.entry.runs:
+            contenders.setdefault(_name_exchange(run), {})[names.name_in_sentence(place.name)] = None
+    if len(contenders) == 1:
+        return next(iter(contenders))
+    return " or ".join(f"{exchange} ({join_names(list(own))})" for exchange, own in contenders.items() if exchange)
+
+
+def _name_exchange(run: Run) -> str:
+    """Return nothing for one worker, and for a method that brings its own exchange."""
+    mode = run.info.get("mode") if run.clients > 1 else None
+    if mode == "allreduce":
+        return f"{run.collective} all-reduce"
+    return "parameter server" if mode in ("server", "shards") else ""
 
 
 def _describe_steps(setups: Sequence[Setup], runs: Sequence[Run]) -> str:

@@ -13,9 +13,11 @@ from distopt.errors import ConfigError
 from distopt.launchers.workload import cluster, workload
 from distopt.rules import modes
 from distopt.rules.modes import COLOCATED
+from distopt.schema.cluster import FASTER
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
 from distopt.search.advice.simulated_only import REQUANTIZE, explain_simulated_only
 from distopt.search.tuning.contenders import Contender
+from distopt.training.checks.collective import can_all_reduce
 from distopt.training.checks.properties import require_mode
 from distopt.training.plan.experiment import Experiment
 
@@ -172,6 +174,7 @@ class Exchanges(NamedTuple):
     free: bool  # whether the user has left the all-reduce algorithm open
     given: str  # the cluster's own collective
     undone: Overrides = NO_OVERRIDES  # turns off what Ray lacks, in case the user has asked for it
+    is_open: bool = False  # whether a run would take the faster of server and ring by itself
 
     @classmethod
     def of(cls, method: Contender, setting: Overrides, build: Build) -> "Exchanges":
@@ -191,7 +194,9 @@ class Exchanges(NamedTuple):
                 errors.append(error)
         if not found:
             raise errors[-1]
-        return cls(tuple(found if free else found[:1]), free, given)
+        return cls(
+            tuple(found if free else found[:1]), free, given, is_open=config.cluster.network.collective == FASTER
+        )
 
     def on(self, network: Network | None = None) -> list[Timing]:
         """Return the timings on a network; None: on the user's."""
@@ -218,7 +223,9 @@ class Exchanges(NamedTuple):
 
     def spell_exchange(self, timing: Timing) -> Overrides:
         """Return the overrides that choose one of them."""
-        chosen = NO_OVERRIDES if timing.collective == self.given else Overrides({COLLECTIVE: timing.collective})
+        may_get_ring = self.is_open and not timing.model.colocated and can_all_reduce(timing.experiment)
+        is_implied = timing.collective == self.given and not may_get_ring
+        chosen = NO_OVERRIDES if is_implied else Overrides({COLLECTIVE: timing.collective})
         chosen = chosen.merge(self.undone if timing.served else self.undone.without(COLOCATED))
         return chosen.merge({COLOCATED: True}) if timing.model.colocated else chosen
 

@@ -29,7 +29,7 @@ from distopt.training.plan.shapes import shapes
 
 def require_mode(experiment: Experiment) -> None:
     """Raise ConfigError if the optimizer does not suit the exchange mode."""
-    check_mode = {"shards": _unshardable, "allreduce": _irreducible}.get(experiment.mode)
+    check_mode = {"shards": _unshardable, "allreduce": explain_irreducible}.get(experiment.mode)
     if check_mode and (why := check_mode(experiment)):
         asked, leave = support.spelled(experiment.config, experiment.mode)
         raise ConfigError(f"{asked} optimizer={experiment.spec.recipe.optimizer.name}: {why} {leave}")
@@ -61,7 +61,8 @@ def _explain_need_of_order(experiment: Experiment) -> str | None:
     return f"{why}, and quorums, overlap and skipped commits need one order"
 
 
-def _irreducible(experiment: Experiment) -> str | None:
+def explain_irreducible(experiment: Experiment) -> str | None:
+    """Return why workers cannot all-reduce their commits, and the way out; None if they can."""
     synchrony = experiment.method.optimizer.synchrony
     if not synchrony.barrier(experiment.workers) or synchrony.period > 1 or synchrony.start_after:
         return "all-reduce needs a barrier over all workers; choose a synchronous optimizer, or"

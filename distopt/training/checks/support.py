@@ -8,6 +8,8 @@ from distopt.rules import DistributedOptimizer, modes
 from distopt.rules.modes import ModeName
 from distopt.rules.synchrony import Synchrony
 from distopt.runs.checkpoint_plan import AUTO
+from distopt.schema.cluster import FASTER
+from distopt.schema.simulated import COLLECTIVE
 from distopt.settings import changed, flat
 
 
@@ -239,7 +241,10 @@ def _changed(
     given: Mapping[str, Any], off: Mapping[str, Any], asks: Callable[[Any], bool] | None = None
 ) -> dict[str, Any]:
     """Return those of some keys that are not off, each with the value that is."""
-    return {k: v for k, v in off.items() if given.get(k, v) != v and (asks is None or asks(given[k]))}
+    on = {key: value for key, value in off.items() if given.get(key, value) != value}
+    if given.get(COLLECTIVE) == FASTER:  # which asks for no mode
+        on.pop(COLLECTIVE, None)
+    return {key: value for key, value in on.items() if asks is None or asks(given[key])}
 
 
 def _words(values: Mapping[str, Any], given: Mapping[str, Any] | None = None) -> str:

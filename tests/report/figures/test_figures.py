@@ -357,6 +357,7 @@ def networks(tmp_path_factory) -> Comparison:
         settings = folders.config(name, workers=workers)
         ways = {"up": {"bytes_per_s": 2 * speed}, "down": {"bytes_per_s": speed}}
         settings["cluster"] = {"name": "any", "network": {"collective": collective, **ways}}
+        settings["request"] = ["cluster.network.collective"]
         step_s = 1e6 / speed * (workers if collective == "server" else 2)
         tables = {
             "eval_rows": folders.evals(name, step_s=step_s),

@@ -136,6 +136,7 @@ def test_the_cost_is_told_without_a_run(command, tmp_path):
 def test_retiming_is_exact_where_it_says_so(tmp_path, setting, accuracy):
     planned = plan(ask([*BOWL, "optimizer=averaging", "target=0.5", f"output={tmp_path}"]))
     words = ["optimizer.window=2", "local.learning_rate=0.05", "evaluate.every=1", *setting.split()]
+    words.append("cluster.network.collective=server")
     timing = Timing.of(planned.build(validate(compose([*planned.question.overrides.to_args(), *words, "cluster=wan"]))))
     assert timing.accuracy == accuracy
     if accuracy == "exact":

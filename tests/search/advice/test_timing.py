@@ -42,3 +42,12 @@ def test_the_devices_of_a_worker_divide_its_step():
     overrides = "launcher=sim model=mlp cluster.step.accelerator=a100"
     alone = step_seconds(outline_experiment(overrides))
     assert step_seconds(outline_experiment(f"{overrides} launcher.devices_per_worker=4")) == pytest.approx(alone / 4)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("more", "spelled"), [("", None), ("cluster.server.colocated=false", "server")])
+def test_an_advised_server_is_named_where_a_run_might_take_a_ring(more, spelled):
+    words = f"{STEADY} workers=16 optimizer=averaging cluster=wan cluster.step.seconds=0.001 {more}"
+    (method,) = build_contenders(parse_request(words.split()), None)
+    retimed = Candidate.of(method, NO_OVERRIDES, 10, outline).retimed([0])
+    assert (retimed.timing.collective, retimed.setting.get("cluster.network.collective")) == ("server", spelled)

@@ -116,7 +116,7 @@ def test_keys_of_the_file_alone_are_no_words_of_the_command(capsys: pytest.Captu
 
 @pytest.mark.slow
 def test_who_cannot_run_on_a_workload_is_not_tuned_there(study: Path, tmp_path: Path) -> None:
-    workload = Study(read(str(study), ["cluster.network.collective=ring", f"output={tmp_path}"])).workload("booth")
+    workload = Study(read(str(study), ["launcher.exchange=allreduce", f"output={tmp_path}"])).workload("booth")
     assert [each.label for each in workload.contenders] == ["synchronous"]
 
 

@@ -169,7 +169,7 @@ def test_the_next_one_takes_the_place_of_a_reference_that_always_diverges(
             ["dataset=digits", "model=logistic", "target=95"],
             "metric=accuracy target=95 must be a number > 0 and <= 1",
         ),
-        (["cluster.network.collective=ring"], "cluster.network.collective=ring: all-reduce needs a barrier"),
+        (["launcher.exchange=allreduce"], "launcher.exchange=allreduce: all-reduce needs a barrier"),
         (
             ["fold=median", "optimizer=fednova", "workers=3"],
             "fold=median optimizer=fednova: its update needs each commit by itself",

@@ -60,6 +60,8 @@ cluster:
     seconds: 0.01
     law: trace
     trace: ./scripts/reproduce/conf/step_times.csv.gz  # 2,000 equal steps of each worker
+  network:
+    collective: server
 evaluate:
   every: 40
   samples: 100

@@ -30,6 +30,8 @@ budget: per_worker  # as published
 cluster:
   step:
     seconds: 0.01
+  network:
+    collective: server
 clients:
   weighting: equal
 batch_size: 32

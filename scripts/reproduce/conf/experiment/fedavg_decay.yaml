@@ -34,6 +34,8 @@ budget: per_worker  # as published
 cluster:
   step:
     seconds: 0.01
+  network:
+    collective: server
 batch_size: 64
 epochs: null
 steps: 1000  # of a client on average: 200 rounds

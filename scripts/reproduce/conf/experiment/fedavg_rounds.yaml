@@ -28,6 +28,8 @@ budget: per_worker  # as published
 cluster:
   step:
     seconds: 0.01
+  network:
+    collective: server
 batch_size: 10
 epochs: null
 clients:

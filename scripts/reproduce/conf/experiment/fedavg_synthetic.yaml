@@ -13,6 +13,8 @@ budget: per_worker  # as published
 cluster:
   step:
     seconds: 0.01
+  network:
+    collective: server
 batch_size: 20
 epochs: null
 clients:

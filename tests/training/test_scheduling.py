@@ -146,7 +146,7 @@ def test_decay_is_scheduled_with_the_rate_and_leaves_other_parameters_alone() ->
         ("diloco", ["schedule.clock=samples", "fragments.overlap=5"], r"without a fresh reply"),
         ("synchronous", ["compression=both"], r"updates compression=both: .* leave compression=both out"),
         ("diloco", ["schedule.clock=updates", "fragments.count=2"], r"leave fragments\.count=2 out"),
-        ("adag", ["epochs=null", "stop.seconds=9"], r"schedule\.length=null: nothing says how long .* in steps"),
+        ("adag", ["epochs=null", "stop.accuracy=0.9"], r"schedule\.length=null: nothing says how long .* in steps"),
         (
             "fednova",
             ["schedule.clock=updates", "optimizer.dynamic=true", "budget=per_worker"],

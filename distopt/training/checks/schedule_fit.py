@@ -82,7 +82,9 @@ class ScheduleWatch:
         settings, clock = self._experiment.spec.recipe.schedule, self._experiment.clock
         if self._reached is None or (schedule := schedules.build(settings)) is None:
             return []
-        length = clock.length
+        if clock.is_open and not schedules.depends_on_length(settings):  # it has no end to fall short of
+            return self._warn_of_warmup(schedule, self._reached)
+        length, outage_factor = clock.length, 1.0 if clock.is_open else clock.length_factor
         last, final = (float(schedule.factor(Clock(now, 0.0, length))) for now in (self._reached, length))
         if self._reached < schedules.measure_warmup(schedule, length):
             finding = "in the warm-up"
@@ -90,11 +92,17 @@ class ScheduleWatch:
             finding = f"at {last:.2g} of the peak learning rate instead of {final:.2g}"
         else:
             has_stop = self._experiment.spec.limits.stop.is_set
-            return _warn_of_rate_zero(settings, schedule, self._furthest / clock.length_factor) if has_stop else []
-        remedy = f"set schedule.length={self._reached / clock.length_factor:.6g}"
+            return _warn_of_rate_zero(settings, schedule, self._furthest / outage_factor) if has_stop else []
+        remedy = f"set schedule.length={self._reached / outage_factor:.6g}"
         if schedules.unfit(schedule, clock.unit, self._reached, self._reached):
             remedy = f"shorten its durations to fit into {self._reached:.6g} {clock.unit}"
         return [
             f"{settings.label}: the run ended after {self._reached / length:.0%} of the schedule, {finding}; to "
             f"complete it in such a run, {remedy}"
         ]
+
+    def _warn_of_warmup(self, schedule: Schedule, reached: float) -> list[str]:
+        settings, clock = self._experiment.spec.recipe.schedule, self._experiment.clock
+        if reached >= schedules.measure_warmup(schedule, clock.length):
+            return []
+        return [f"{settings.label}: the run ended in the warm-up, after {reached:.6g} {clock.unit}; shorten it"]

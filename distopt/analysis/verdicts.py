@@ -34,6 +34,7 @@ class Gap(NamedTuple):
     bound: float = math.nan  # after a miss, a ratio that the true one exceeds
     margin: float = math.nan  # within which final values are level
     deciding_pairs: int = 0  # of runs, with which the same differences would not be open; 0: no usual number
+    is_cut_short: bool = False  # the rival misses the target, but its budget ended before the leader reached it
 
 
 def penalize_misses(costs: Array, spent: float = 0.0) -> Array:

@@ -12,7 +12,7 @@ from distopt.report.answer.screen import render_screen
 from distopt.report.comparison.compare import compare_runs
 from distopt.report.labels import Names
 from scripts.tools import folders
-from tests.report.comparison.curves import read_statements, read_table, write_run
+from tests.report.comparison.curves import read_statements, read_table, straight, write_run
 
 
 @pytest.fixture
@@ -122,6 +122,20 @@ def test_a_loss_that_is_many_times_the_best_is_not_near_it(tmp_path):
 def test_all_seeds_of_the_best_configuration_hold_the_target(race):
     write_run(race, "adag", 0.85, seed=1)
     assert distopt.compare(race)["hold_rate"].tolist() == [1, 1]
+
+
+@pytest.mark.parametrize(
+    ("end_s", "verdict", "words"),
+    [(5, "open", "Open: ADAG used up the budget before the leader"), (20, "behind", "ADAG misses the target")],
+)
+def test_a_method_that_used_up_its_budget_early_is_not_called_slower(tmp_path, end_s, verdict, words):
+    for seed in range(6):
+        write_run(tmp_path, "agn", arrival_s=10, seed=seed)
+        folders.write(tmp_path / f"adag{seed}", settings=folders.config("adag", seed), eval_rows=straight(0.04, end_s))
+    (standings,) = compare_runs(gather([tmp_path]), target=0.9).rank().workloads
+    (statement,) = read_statements(tmp_path, target=0.9)
+    assert (standings.places[1].gap.verdict, statement.count("ADAG")) == (verdict, 1)
+    assert words in statement
 
 
 def test_the_winner_is_named_with_its_setting(race):

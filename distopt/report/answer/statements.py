@@ -69,6 +69,9 @@ def describe_standings(standings: Standings, names: Names) -> str:
         if rivals := list_rivals(standings, verdict):
             sentences.append(f"{heading}: {_describe_gaps(rivals, standings.measure, names)}")
     sentences += describe_fallbacks(standings, names)
+    if cut_short := [place for place in standings.places if place.gap.is_cut_short]:
+        subject = _name_places(cut_short, names, in_sentence=True)
+        sentences.append(f"Open: {subject} used up the budget before the leader reached the target")
     sentences += _describe_setbacks(standings, names)
     sentences += qualify_verdicts(standings)
     return " ".join(f"{sentence}." for sentence in sentences)
@@ -147,7 +150,7 @@ def _describe_setbacks(standings: Standings, names: Names) -> Iterator[str]:
     for setback in SETBACKS:
         with_value, without_value = [], []
         for place in standings.places:
-            if place.estimate.setback is not setback:
+            if place.estimate.setback is not setback or place.gap.is_cut_short:
                 continue
             if target is not None and place.is_ranked and math.isfinite(place.entry.final):
                 with_value.append(place)

@@ -80,12 +80,15 @@ def sweep(parts: Sequence[Any], folder: Folder, progress: bool) -> Runs:
     from distopt.runner.resources import read_resources
     from distopt.runner.sweep import NOT_STARTED
     from distopt.runner.sweep import sweep as carry_out
+    from distopt.search.equal_time import plan_sweep_time
 
     given = python.command(parts, folder, several=True)
     resources, words = read_resources(given.words)
     if resources.address is None:  # a script need not be safe to import in other processes
         resources = resources._replace(processes=resources.processes or 1)
     runs = combine(words, given.folder)
+    if timing := plan_sweep_time(runs).to_args():
+        runs = combine([*words, *timing], given.folder)
     labelled = [*zip(labels(runs), (each.config for each in runs), strict=True)]
     with _recording(["run", "-m"], given):
         ends = carry_out(labelled, resources, _console(progress))

@@ -5,6 +5,7 @@ import os
 import shlex
 import sys
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -101,15 +102,19 @@ def main(arguments: list[str]) -> int:
 
     resources, words = read_resources(given.overrides)
     own = [f"{key}={value}" for key, value in resources._asdict().items() if value is not None]
-    runs = combine(words, given.config_dir, given.config_name, multirun=given.multirun, launchers=True)
+    expand = partial(combine, folder=given.config_dir, name=given.config_name, multirun=given.multirun, launchers=True)
+    runs = expand(words)
     if len(runs) > 1 or given.multirun or resources.address:
         from distopt.config.combinations import plugin_words
         from distopt.runner.plugin import Plugin
+        from distopt.search.equal_time import plan_sweep_time
 
         chosen = plugin_words(words, given.config_dir, given.config_name)
         if chosen is not None and own:
             raise ConfigError(f"{own[-1]}: hydra/launcher decides how many runs are made at a time; leave it out")
         plugin = None if chosen is None else Plugin(chosen, given.config_dir, given.config_name)
+        if timing := plan_sweep_time(runs).to_args():
+            runs = expand([*words, *timing])
         return _run_several(runs, arguments, resources, plugin)
     if own:
         raise ConfigError(f"{own[-1]}: applies only to a sweep, and this is a single run; add -m, or leave it out")

@@ -113,7 +113,7 @@ def _describe_conditions(ranking: Ranking, names: Names) -> str:
     phrases = [names.name_contender(names.only_optimizer or ""), *describe_experiment(setups, names.name_in_sentence)]
     if find_shared(setups).get(CLOCK) == "virtual" and not describe_quantity(ranking, names).startswith("Simulated"):
         phrases.append("simulated")
-    return ", ".join(dict.fromkeys(filter(None, [*phrases, *describe_hardware(ranking, names)])))
+    return ", ".join(filter(None, [*phrases, *describe_hardware(ranking, names)]))
 
 
 def _describe_statistics(ranking: Ranking) -> str:

@@ -47,6 +47,8 @@ def _describe_steps(setups: Sequence[Setup], runs: Sequence[Run]) -> str:
     """Return the mean time of a step, or the range of such times; nothing if a trace has them."""
     if any(setup.settings.get("cluster.step.law") == "trace" for setup in setups):
         return ""
+    if all(STEP in setup.request and STEP in setup.settings for setup in setups):  # the setup or the labels give it
+        return ""
     seconds = {run.info["step_s"] for run in runs if run.info.get("step_s")}
     if not seconds:  # the runs were removed, or are of a release that did not record it
         given = [setup.settings for setup in setups if "cluster.step.accelerator" not in setup.settings]

@@ -5,7 +5,7 @@ name: homogeneous
 start_s: 0.0  # seconds before the first local step
 proxy_for: null  # parameters of a larger model that this one stands for: messages, and steps on an accelerator, take that one's time
 step:
-  seconds: null  # mean of one local step; null: its FLOPs on one core of 100 GFLOP/s, but at least 0.01
+  seconds: null  # mean of one local step; null: its FLOPs on an H100, but at least 0.01 per 32 samples
   accelerator: null  # a name such as a100: `seconds` then follows from the model's FLOPs; here: predict and advise time a step
   mfu: 0.4  # model FLOPs utilisation: the share of the accelerator's dense peak, in the model's precision, that a step achieves
   law: gamma  # deterministic, gamma, exponential, lognormal, pareto or trace; decides the shape of the staleness
@@ -23,7 +23,7 @@ network:  # a message takes latency_s + bytes / bytes_per_s
   workers: {latency_s: null, bytes_per_s: null}  # lists with each worker's own link, both ways; a short list repeats; null: up and down
   shared: false  # true: messages under way share the server's port, as TCP connections do; each way by itself;
   # in gossip, a worker's messages always share its link
-  collective: server  # aggregation at a barrier: server, or an all-reduce algorithm: ring,
+  collective: auto  # aggregation at a barrier; auto: the faster of server and ring; server, or an all-reduce algorithm: ring,
   # doubling, halving, tree or hierarchical; their links are up and down, and server and shared have no effect
   requantize: false  # true: quantized commits take the time of an all-reduce that quantizes every partial sum; false: of an all-gather
   group_size: null  # hierarchical: workers with consecutive ranks that are close to each other

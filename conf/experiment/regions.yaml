@@ -12,6 +12,9 @@ defaults:
   - override /cluster: regions
 workers: 4
 batch_size: 16
+cluster:  # as in the published results
+  step: {seconds: 0.01}
+  network: {collective: server}
 tokens: 2000000
 optimizer:
   window: 5

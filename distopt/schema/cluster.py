@@ -6,7 +6,8 @@ from distopt.schema.fields import FILE, RESULTS, TRAINING, Setting, Text
 from distopt.settings import FLAG, WORD, Check, list_of, number, one_of, or_null, whole
 
 LAWS = ("deterministic", "gamma", "exponential", "lognormal", "pareto", "trace")
-COLLECTIVES = ("server", "ring", "doubling", "halving", "tree", "hierarchical")
+FASTER = "auto"  # of the server and a ring, in simulation
+COLLECTIVES = (FASTER, "server", "ring", "doubling", "halving", "tree", "hierarchical")
 
 
 class Peaks(NamedTuple):
@@ -33,7 +34,8 @@ ACCELERATORS = {
     "tpu_v5e": Peaks(197, 197, 33),
 }
 HERE = "here"  # in place of an accelerator: a step is timed on this machine
-LEAST_STEP_S = 0.01  # of a step whose time is not given; a small network takes about that on one core
+LEAST_STEP_S, LEAST_STEP_SAMPLES = 0.01, 32  # a step whose time is not given takes at least so long for so many
+USUAL_ACCELERATOR = "h100"  # on which it takes longer, if it has enough operations
 
 
 def _sane(check: Check) -> Check:

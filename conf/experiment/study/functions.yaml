@@ -13,6 +13,9 @@ dataset:
 model:
   noise: 0.3
 batch_size: 1
+cluster:  # as in the published results
+  step: {seconds: 0.01}
+  network: {collective: server}
 epochs: null
 steps: 200
 evaluate:

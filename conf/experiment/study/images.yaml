@@ -9,6 +9,9 @@ model:
   width: 8
   norm: batch
 batch_size: 16
+cluster:  # as in the published results
+  step: {seconds: 0.01}
+  network: {collective: server}
 epochs: 6
 evaluate:
   points: 10

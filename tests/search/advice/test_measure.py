@@ -136,6 +136,7 @@ def test_the_cost_is_told_without_a_run(command, tmp_path):
 def test_retiming_is_exact_where_it_says_so(tmp_path, setting, accuracy):
     planned = plan(ask([*BOWL, "optimizer=averaging", "target=0.5", f"output={tmp_path}"]))
     words = ["optimizer.window=2", "local.learning_rate=0.05", "evaluate.every=1", *setting.split()]
+    words.append("cluster.network.collective=server")
     timing = Timing.of(planned.build(validate(compose([*planned.question.overrides.to_args(), *words, "cluster=wan"]))))
     assert timing.accuracy == accuracy
     if accuracy == "exact":
@@ -179,7 +180,7 @@ def test_the_tutorial_ends_with_a_run_that_confirms_its_advice(command, tmp_path
         assert (page.locator("#chart .trace").count(), wrong) == (3, [])
 
 
-def test_a_figure_that_fails_is_a_warning(command, tmp_path, monkeypatch):
+def test_a_figure_that_fails_is_a_warning(command, tmp_path, monkeypatch, failing_figures):
     monkeypatch.setattr("distopt.report.figures.plots.save", lambda *given: [][0])
     words = "optimizer=sync", "optimizer.window=2", "local.learning_rate=0.05", "target=0.5", f"output={tmp_path}"
     code, out, err = command("advise", *BOWL, *PLAIN, *words)

@@ -14,6 +14,7 @@ workers: 16
 epochs: 5
 cluster:
   network:
+    collective: server
     down: {bytes_per_s: "${cluster.network.up.bytes_per_s}"}  # both ways at once
 hydra:
   sweeper:

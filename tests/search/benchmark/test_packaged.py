@@ -224,9 +224,10 @@ def test_the_start_of_a_stored_curve_and_its_pace_come_out_again(workload, tmp_p
     assert [pace.steps for pace in paces.values()] == pytest.approx([row[-1] for row in result.paces.values()])
 
 
-def test_they_give_no_warning_of_their_release():
+def test_their_release_refuses_no_search():
     assert {searched.release for searched in schedule.read_baselines(read_request([]))} != {RELEASE}
-    assert schedule.describe_outdated(read_request([])) == []
+    request = read_request([])
+    schedule._require_this_release(request, schedule.read_baselines(request))
 
 
 @pytest.mark.parametrize("method", BENCHMARK.optimizers, ids=str)

@@ -130,9 +130,9 @@ def test_files_that_do_not_fit_into_memory(tmp_path: Path, monkeypatch: pytest.M
 
 def test_one_long_sample_is_told(tmp_path: Path) -> None:
     (tmp_path / "t.svm").write_text("1 1:1 2:1\n0 2:1\n" * 50 + "1 " + " ".join(f"{i}:1" for i in range(1, 101)))
-    (said,) = load("svmlight", file=str(tmp_path / "t.svm")).warnings
-    assert "at most 2 values, the longest has 100; batches are padded to the longest" in said
-    assert not load("svmlight", file=save(tmp_path / "even.svm")).warnings
+    data = load("svmlight", file=str(tmp_path / "t.svm"))
+    assert "at most 2 values, the longest has 100" in " ".join(data.told)
+    assert not data.warnings
 
 
 @pytest.mark.slow

@@ -56,8 +56,6 @@ def read(spec: DataSpec[Options], pretrained: Pretrained, notes: Notes) -> RawSa
     longest, median = max(1, int(lengths.max())), int(np.median(lengths))
     spread = f"half of them have at most {median:,} values, the longest has {longest:,}"
     notes.describe(f"{spec.file.path}: {matrices[0].shape[0]:,} samples of {size:,} features; {spread}")
-    if longest > UNEVEN * max(1, median):
-        notes.warn(f"dataset.file: {spread}; batches are padded to the longest, which slows every step")
 
     padded_bytes = PADDED * longest * len(lengths)
     if padded_bytes > max(SMALL, UNEVEN * PADDED * int(lengths.sum())):

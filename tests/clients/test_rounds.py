@@ -159,7 +159,6 @@ def test_warnings(words, warning):
         ("optimizer=fedavg clients.share=0", "clients.share=0 must be a number > 0 and <= 1"),
         ("optimizer=fedavg clients.share=0.05", "selects none of 12 clients; set clients.share=0.083334 or more"),
         ("optimizer=adag clients.share=0.5", "clients.share=0.5 optimizer=adag: its clients have a state"),
-        ("optimizer=fedbuff clients.weighting=samples", "it has no rounds .*; set clients.weighting=equal"),
         ("optimizer=zealous clients.epochs=1", "its windows may end after any step; set clients.epochs=null"),
         ("optimizer=fedavg clients.epochs=1e9", "set fewer epochs"),
         ("optimizer=fedavg dataset.partition=iid workers=200", "workers=200: more shards than the 162 training"),

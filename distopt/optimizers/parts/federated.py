@@ -17,8 +17,6 @@ import jax.numpy as jnp
 from distopt.rules import Above, Commits, DistributedOptimizer, Params, Planned, State, Update
 from distopt.trees import norms
 
-ROUND_BASED = "choose fedavg, fedadam, scaffold or another optimizer with a barrier"
-
 
 def participants(share: float, clients: int) -> int:
     """Return m = ⌊C n⌋, the clients of one round."""
@@ -45,7 +43,7 @@ def federated(
         optimizer = _in_epochs(optimizer, epochs)
     if share < 1:
         optimizer = _sampled(optimizer, share, clients)
-    if not is_weighted:
+    if not (is_weighted and is_weighable(optimizer)):
         return optimizer
     optimizer = _weighted(optimizer)
     if optimizer.above and region_shares:
@@ -67,15 +65,13 @@ def allow_missed_rounds(optimizer: DistributedOptimizer, clients: int) -> Distri
     return optimizer._replace(worker=form.worker, server=server, weighs=form.weighs)
 
 
-def unweighable(optimizer: DistributedOptimizer) -> str | None:
-    """Return why commits cannot be weighted by samples; None if they can."""
-    if optimizer.synchrony.quorum == 1 or optimizer.peers:
-        return "it has no rounds in which a server averages commits"
-    if optimizer.worker.steps.passes:
-        return "its workers take portions of all data, and have no samples of their own"
+def is_weighable(optimizer: DistributedOptimizer) -> bool:
+    """Return whether a server averages several commits of workers with their own samples, and can weight them."""
+    if optimizer.synchrony.quorum == 1 or optimizer.peers or optimizer.worker.steps.passes:
+        return False
     if not (optimizer.weighs or optimizer.server.mean_only):
-        return "its update is not declared to be one of the mean of its commits"
-    return unweighable(optimizer.above.rules) if optimizer.above else None
+        return False
+    return is_weighable(optimizer.above.rules) if optimizer.above else True
 
 
 def _in_epochs(optimizer: DistributedOptimizer, epochs: float) -> DistributedOptimizer:
@@ -125,8 +121,6 @@ def _planned(optimizer: DistributedOptimizer, until: Planned | None, warning: st
 
 def _weighted(optimizer: DistributedOptimizer) -> DistributedOptimizer:
     """Return the optimizer whose messages are scaled, so that their mean is the weighted one."""
-    if why := unweighable(optimizer):
-        raise ValueError(f"weighting=samples: {why}; set clients.weighting=equal, or {ROUND_BASED}")
     if optimizer.weighs:
         return optimizer
     server = optimizer.server

@@ -57,7 +57,6 @@ FEATURES = {
     "average": Feature("evaluate.average=polynomial", {"evaluate.average": None}),
     "statistics": Feature("model.norm=batch model.statistics=average", {"model.statistics": "recompute"}),
     "sampling": Feature("clients.share=0.75", {"clients.share": 1}),
-    "weighting": Feature("clients.weighting=samples", {"clients.weighting": "equal"}, "samples".__eq__),
     "epochs": Feature("clients.epochs=1", {"clients.epochs": None}),
     "clock": Feature(
         "schedule=cosine schedule.clock=updates", {"schedule.clock": None}, {"updates", "samples"}.__contains__
@@ -108,7 +107,6 @@ REFUSED: dict[ModeName, dict[str, Refusal]] = {
         "statistics": Refusal("it is decentralized, and no server keeps them"),
         "clock": Refusal("it is decentralized and has no global step count"),
         "sampling": Refusal("it is decentralized, and has no server to sample clients for its rounds"),
-        "weighting": Refusal("it is decentralized, and its topology sets the weights"),
         "epochs": Refusal("it is decentralized, and neighbours take equally long windows"),
         "team": Refusal("it is decentralized, and neighbours mix whole replicas within one process"),
     },

@@ -27,6 +27,7 @@ class Budget(NamedTuple):
     synchrony: Synchrony  # when the method's commits make an update
     cohorts: Cohorts | None = None  # the client of each worker in each round, with sampling or local epochs
     shares: np.ndarray | None = None  # pₖ of each client, where they are sampled or weighted
+    window_weights: np.ndarray | None = None  # wₖ of each client, by which its windows are scaled
     speeds: tuple[float, ...] = ()  # of each worker relative to the fastest, in (0, 1]; (): not known, taken as 1
     is_shared: bool = False  # workers have no limits of their own, and the server counts the steps of all
     may_miss_rounds: bool = False  # a barrier's workers may be absent, so that their own steps differ from the rounds'

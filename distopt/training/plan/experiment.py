@@ -125,9 +125,11 @@ class Experiment(NamedTuple):
 
     def with_settings(self, values: Mapping[str, Any]) -> "Experiment":
         """Return the experiment with other settings, which may change its rules but neither problem nor budget."""
-        spec, clients = resolve(changed(self.config, values)), self.spec.recipe.clients
-        if clients.are_weighted:  # the shards may have decided that
-            spec = spec._replace(recipe=spec.recipe.with_weights(clients.region_shares))
+        spec = resolve(changed(self.config, values))
+        mine = self.spec.recipe.clients  # the shards have decided on their weights
+        spec = spec._replace(
+            recipe=spec.recipe.with_weights(mine.are_weighted, mine.weighs_windows, mine.region_shares)
+        )
         experiment = self._replace(spec=spec)
         return experiment if experiment.spec.recipe == self.spec.recipe else experiment._rebuild_rules()
 

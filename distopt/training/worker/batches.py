@@ -29,6 +29,7 @@ class Batches(NamedTuple):
     clock: Any = None  # of the schedule of the local method, see `schedules.Clock`; None without one
     client: Any = None  # for whom it is taken, see `rules.Client`; None unless clients are sampled or weighted
     number: Any = None  # see `Window.number`; None unless messages are periodic
+    weight: Any = None  # float32, shape (), of its client; None unless windows are weighted
 
 
 class Itinerary:
@@ -43,6 +44,7 @@ class Itinerary:
         self._windows = windows  # windows begun so far
         self.last = 0  # steps of the last window
         self._experiment = experiment
+        self._weights = experiment.budget.window_weights
         data = experiment.problem.dataset
         batch = experiment.budget.batch_size
         self._rows = experiment.sizes.rows
@@ -105,8 +107,9 @@ class Itinerary:
             self._gatherer.foresee(following, lambda: self._indices(*following))
         client = self._client(number)
         numbered = np.int32(number + 1) if self._numbered else None
+        weight = None if self._weights is None else self._weights[self._whose(number)]
         return Batches(
-            np.int32(self.worker), np.int32(first), np.int32(steps), indices, samples, clock, client, numbered
+            np.int32(self.worker), np.int32(first), np.int32(steps), indices, samples, clock, client, numbered, weight
         )
 
     def several(self, steps: np.ndarray, progress: Sequence[Progress]) -> Batches:
@@ -139,7 +142,8 @@ class Itinerary:
         self.last = int(steps[-1])
         numbered = np.array(numbers, np.int32) + 1 if self._numbered else None
         workers = np.full(len(steps), self.worker, np.int32)
-        return Batches(workers, firsts, steps, indices, None, clock, client, numbered)
+        weights = None if self._weights is None else self._weights[[self._whose(number) for number in numbers]]
+        return Batches(workers, firsts, steps, indices, None, clock, client, numbered, weights)
 
     def read_clock(self, step: int, number: int, progress: Progress) -> Clock:
         """Return the schedule's clock for the window that follows so many local steps and windows of this worker."""

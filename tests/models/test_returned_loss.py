@@ -13,6 +13,7 @@ from flax import nnx
 import distopt
 from distopt.config import compose, validate
 from distopt.config.recorded import resuming
+from distopt.errors import ConfigError
 from distopt.runner.preparation import validate_run
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.building import build
@@ -96,6 +97,19 @@ def test_masked_positions_and_label_smoothing_change_its_cross_entropy(text):
         return jnp.average(entropies, weights=weights) + jnp.square(logits).mean()
 
     assert_minimizes(f"{text} model={__name__}:Linen label_smoothing=0.2", expected, (BLOCKS, weights))
+
+
+class Summing(Linen):
+    def __call__(self, tokens, labels=None):
+        logits, loss = super().__call__(tokens, labels)
+        return logits, None if loss is None else len(tokens) * loss
+
+
+def test_micro_batches_are_refused_for_a_sum_and_not_for_a_mean_with_a_term(text):
+    words = f"{text} steps=1 evaluate.points=1 micro_batch_size=2"
+    assert distopt.run(f"{words} model={__name__}:Linen").finished
+    with pytest.raises(ConfigError, match="micro_batch_size=2 changes its training: its loss is a sum"):
+        distopt.run(f"{words} model={__name__}:Summing")
 
 
 def test_a_stored_run_without_labels_goes_on_without_them(text):

@@ -10,8 +10,9 @@ from distopt.datasets.dataset import take, whole
 from distopt.datasets.examples import draw_rows
 from distopt.tasks import Batch
 from distopt.tasks.fields import EXAMPLES
+from distopt.tasks.returned_loss import RETURNED_LOSS
 from distopt.tasks.terms import WEIGHT
-from distopt.training.checks.probed_model import ROUGH, TOLERANCE, Findings, ProbedModel, fits_in_memory
+from distopt.training.checks.probed_model import ROUGH, TOLERANCE, Findings, ProbedModel, draw_batches, fits_in_memory
 from distopt.training.evaluation.activations import trace_evaluation
 from distopt.training.pipeline.statistics import list_running
 from distopt.training.plan.experiment import Experiment
@@ -19,6 +20,7 @@ from distopt.training.plan.teacher import batch_shapes
 
 VERIFIED = 512  # samples
 EAGER_TOLERANCE = 2e-3  # as PyTorch may compute parts of a module in bfloat16
+SUMMED = 1.5  # growth of a loss with twice the samples from which it is nearer to a sum than to a mean
 SEEDS = 16  # with which a loss must be the same to count as free of noise
 FEWEST_DRAWS, SIGNIFICANT = 128, 5  # of a noisy gap, and the standard errors by which their mean must miss zero
 
@@ -29,10 +31,14 @@ def verify_micro_batches(experiment: Experiment) -> Findings:
     Batch normalization takes each micro-batch alone, as in PyTorch, so with it only evaluation mode tells.
     """
     data, task, inputs = experiment.problem.dataset, experiment.problem.model, experiment.spec.inputs
-    if data is None or inputs.pass_size == inputs.batch_size or not task.reduction:
+    if data is None or inputs.pass_size == inputs.batch_size:
+        return Findings()
+    if not task.reduction and task.auxiliary != RETURNED_LOSS:
         return Findings()
     if not fits_in_memory(task):
         return Findings(doubts=["is too large to check here whether micro-batches change its loss"])
+    if not task.reduction:
+        return _verify_returned_mean(ProbedModel(task, experiment.problem.weights), data, inputs.pass_size)
     size = min(inputs.pass_size, EXAMPLES // 2)  # a mean over few samples hides less
     tolerance = EAGER_TOLERANCE if task.eager else TOLERANCE
     if experiment.config["model"].get("precision") == "bf16":
@@ -47,6 +53,18 @@ def verify_micro_batches(experiment: Experiment) -> Findings:
         return Findings()
     remedy = f'leave it out, or if the loss is a weighted mean, return what it divides by as "{WEIGHT}"'
     return Findings([f"micro_batch_size={inputs.pass_size} changes its training: {difference}; {remedy}"])
+
+
+def _verify_returned_mean(model: ProbedModel, data: Dataset, micro_batch_size: int) -> Findings:
+    """Return a fault if a returned loss is a sum. Its terms may depend on the batch, as those of experts do."""
+    (batch,) = draw_batches(data, 1, 2)
+    doubled = take(batch, np.array([0, 1, 0, 1]))
+    once, twice = model.compute_returned_loss(batch), model.compute_returned_loss(doubled)
+    if not twice > SUMMED * once > 0:
+        return Findings()
+    cause = "its loss is a sum over samples, and the losses of micro-batches are averaged"
+    remedy = "leave it out, or return a mean"
+    return Findings([f"micro_batch_size={micro_batch_size} changes its training: {cause}; {remedy}"])
 
 
 class _Halving:

@@ -13,6 +13,7 @@ from distopt.settings import changed
 from distopt.system.compiler import choose_hasty_options
 from distopt.system.files import memory
 from distopt.tasks import Batch, Task
+from distopt.tasks.returned_loss import RETURNED_LOSS
 from distopt.training.evaluation.splits import added_up
 from distopt.training.plan import origin, weights
 from distopt.training.plan.experiment import Experiment
@@ -80,9 +81,15 @@ class ProbedModel:
         total, weight = sums[task.objective]
         return float(total / task.divisor(weight))
 
+    def compute_returned_loss(self, batch: Batch) -> float:
+        """Return the loss that a module returns beside its logits in training mode."""
+        outputs, state = self._forward(self._params, self._state, batch, jax.random.key(0))
+        total, weight = self.task.measure(outputs, batch)[self.task.objective]
+        return float(total / weight + state[RETURNED_LOSS])
+
     def _call(self, params: Any, batch: Batch, seed: int | None) -> np.ndarray:
         key = None if seed is None else jax.random.key(seed)
-        return np.asarray(self._forward(params, self._state, batch, key), np.float32)
+        return np.asarray(self._forward(params, self._state, batch, key)[0], np.float32)
 
 
 def probe_model(experiment: Experiment, outputs: str | None = None) -> ProbedModel:
@@ -97,4 +104,4 @@ def probe_model(experiment: Experiment, outputs: str | None = None) -> ProbedMod
 def _compile_programs(task: Task) -> tuple[Callable[..., Any], Callable[..., Any]]:
     """Return initialization and the forward pass, compiled once for all runs of a model."""
     init = jax.jit(task.init, compiler_options=choose_hasty_options())
-    return init, task.jit(lambda task, *given: task.forward(*given)[0], choose_hasty_options())
+    return init, task.jit(lambda task, *given: task.forward(*given), choose_hasty_options())

@@ -35,7 +35,7 @@ local:
 evaluate:
   points: 20
   min_points: 20
-  share: 0.009  # under a tenth of one worker's training, since that worker evaluates alone
+  share: 0.011  # under a tenth of one worker's training, since that worker evaluates alone
 checkpoint:
   seconds: 900
 hydra:

@@ -98,7 +98,7 @@ OUTSIDE_CODE = """\
 Where a page says that whole runs agree with outside code, both minimized six quadratics of dimension 12, with the same
 hyperparameters and commit order. The page names any change to that code, apart from its networking, model and data.
 The relative distance of the final weights is at most 6e-7, for the settings in `tests/data/outside_results.json`."""
-LEGEND = "See the [notation](../optimizers.md#notation)."
+LEGEND = "[Notation](../optimizers.md#notation):"
 
 
 class Method(NamedTuple):

@@ -82,7 +82,7 @@ def test_at_full_size_evaluation_costs_under_a_tenth_of_one_workers_training(opt
     bounds = experiment.evaluation_bounds
     evaluations = 1 + -(-experiment.budget.expected_updates // experiment.evaluation.every)
     assert evaluations * (bounds.train + bounds.validation) < 0.1 * 3 * 5000 * 64, "a gradient takes three passes"
-    assert (evaluations, round(bounds.validation * 1024 / 1e6, 1)) == (21, 3.2), "as the tutorial says"
+    assert (evaluations, round(bounds.validation * 1024 / 1e6, 1)) == (21, 3.3), "as the tutorial says"
 
 
 def test_more_tokens_than_a_worker_can_count_in_steps_are_refused():

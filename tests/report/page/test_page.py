@@ -46,7 +46,9 @@ def test_the_first_by_how_much_and_how_sure(tmp_path):
     assert by_time["statements"] == ["AGN leads. Behind: ADAG takes 2.0 times as long."], "untuned defaults do not win"
     assert by_time["table"].rows == [["ADAG", "10.00 [10.00, 10.00]"], ["AGN", "5.00 [5.00, 5.00]"]]
     assert by_time["caveats"][0].startswith("Nothing was tuned")
-    assert (by_final["statements"], by_final["caveats"]) == (["AGN leads. Behind: ADAG ends 0.4 lower."], [])
+    assert by_final["statements"] == ["AGN leads. Behind: ADAG ends 0.4 lower."]
+    (caveat,) = by_final["caveats"]  # both hold the target early, so it concerns only their final values
+    assert caveat.startswith("12 of these 12 runs were still improving")
 
 
 @pytest.mark.slow

@@ -33,7 +33,7 @@ def loss(model, batch, train):
 """
 TASK = (
     "launcher=sim launcher.width=1 workers=4 batch_size=16 optimizer.window=3 local=momentum local.learning_rate=0.006 "
-    "epochs=null steps=90 evaluate.every=10000 cluster.failures.detection_s=0.01"
+    "epochs=null steps=90 evaluate.every=10000 cluster.step.seconds=0.01 cluster.failures.detection_s=0.01"
 )
 ANNEALED = "schedule=cosine schedule.warmup=0 schedule.final=0.1"
 #: optimizers that deviate by more, each with its bound and the reason

@@ -16,7 +16,7 @@ ENGINES = {"single": "launcher.width=1", "batched": "launcher.width=4", "chained
 TASK = (
     "launcher=sim launcher.width=1 model=quadratics dataset=quadratics dataset.curvatures=null dataset.optima=null "
     f"dataset.dimension=4 batch_size=1 local=sgd local.learning_rate={RATE} optimizer.window={WINDOW} epochs=null "
-    "workers=4 stop.updates=14 evaluate.every=5 cluster.failures.detection_s=0.01"
+    "workers=4 stop.updates=14 evaluate.every=5 cluster.step.seconds=0.01 cluster.failures.detection_s=0.01"
 )
 
 

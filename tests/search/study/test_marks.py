@@ -45,6 +45,15 @@ def test_the_users_space_counts_with_any_code(tmp_path, before, after):
     assert "search spaces have changed" in explain(*workloads, any_code=True)
 
 
+def test_the_default_exchange_counts_as_code_and_a_change_to_a_server_does_not(tmp_path):
+    default = plan_workload(tmp_path, "averaging")
+    server = plan_workload(tmp_path, "averaging cluster.network.collective=server")
+    server = server._replace(contenders=[server.contenders[0]._replace(label=default.contenders[0].label)])
+    assert explain(server, default, any_code=True) == "its collective has changed"
+    stored_by_0_12 = {key: mark for key, mark in compute_marks(server).items() if key != "exchange"}
+    assert describe_change(stored_by_0_12, compute_marks(default), any_code=True) is None
+
+
 def test_the_default_trials_count_as_code_and_given_ones_do_not(tmp_path):
     today = plan_workload(tmp_path, "adag")
     former = today._replace(settings=today.settings._replace(trials=30))

@@ -8,6 +8,10 @@ from distopt.schema.choices import descriptions, packaged, read_default_choices,
 from distopt.settings import flat, shown
 from distopt.training.plan.experiment import Experiment
 
+#: compressors of the difference to an estimate, in which errors stay anyway
+TRACKING = ("compression.encoder", "compression.commits.encoder", "compression.replies", "optimizer.encoder")
+COMMITS = ("compression", "compression.commits")  # the same holds for these if they encode elastic differences
+
 
 def warn_of_idle_settings(experiment: Experiment) -> Iterator[str]:
     """Yield a warning for each of them."""
@@ -16,6 +20,12 @@ def warn_of_idle_settings(experiment: Experiment) -> Iterator[str]:
     usual_inner = read_defaults("local", read_default_choices()["local"])
     if experiment.method.portions and not usual_inner.items() <= given.items():
         yield f"{recipe.local.label} has no effect: {recipe.optimizer.label} takes no steps with it"
+    is_elastic = experiment.method.optimizer.worker.sends == "encoded elastic"
+    for part in (*TRACKING, *COMMITS) if is_elastic else TRACKING:
+        key, name = f"{part}.error_feedback", given.get(f"{part}.name")
+        is_packaged = key in given and name in descriptions("compression") and ":" not in recipe.optimizer.name
+        if is_packaged and given[key] != packaged(f"compression/{name}").get("error_feedback"):
+            yield f"{key}={shown(given[key])} has no effect: what this compressor leaves out is always sent later"
 
 
 def _warn_of_unmet_needs(given: Mapping[str, Any]) -> Iterator[str]:

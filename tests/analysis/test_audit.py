@@ -239,6 +239,7 @@ def test_a_finding_that_is_stored_is_not_said_again(tmp_path):
     [
         ("optimizer=a,b seed=range(6) output=out name=x hydra/launcher=joblib", [0.9], "optimizer=a,b target=0.9"),
         ("optimizer=a,b target=0.90 +model.seed=1", [0.9], "optimizer=a,b target=0.90 +model.seed=1"),
+        ("optimizer=a,b local.learning_rate=0.02 local.b1=0.8", [None], "optimizer=a,b local.b1=0.8"),
         ("optimizer=a,b seeds=[0,1] metric=loss", [None], "optimizer=a,b metric=loss"),
         ("optimizer=a,b dataset=digits,mnist", [0.9, 0.8], "optimizer=a,b dataset=digits,mnist"),
     ],

@@ -11,7 +11,8 @@ from distopt.report.answer.wording import name_row, name_workload
 from distopt.report.labels import Names
 from distopt.system.terminal import wrapped
 
-_ONLY_OF_SWEEPS = re.compile(r"seeds?|name|output|hydra[./].*")  # a tuning has its own seeds, folder and processes
+#: a tuning has its own seeds, folder and processes, and would not search a learning rate that it is given
+_ONLY_OF_SWEEPS = re.compile(r"seeds?|name|output|hydra[./].*|local\.learning_rate")
 
 
 def list_commands(ranking: Ranking, names: Names) -> Iterator[tuple[str, str]]:

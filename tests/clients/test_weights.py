@@ -10,7 +10,7 @@ from distopt.config import compose, validate
 from distopt.schema.choices import descriptions
 from distopt.training.building import build
 from tests.clients.tools import SIZES as USERS
-from tests.clients.tools import built
+from tests.clients.tools import built, trained
 from tests.launchers.ray.thread_group import replace_group
 from tests.marks import threads
 
@@ -119,6 +119,12 @@ def test_unequal_shards_have_weights_in_every_method_that_combines_them_and_even
 )
 def test_the_largest_shards_that_are_averaged_have_a_mean_weight_of_one(method, averaged):
     np.testing.assert_allclose(built(method).budget.window_weights, np.array(USERS) / np.mean(averaged), rtol=1e-5)
+
+
+def test_a_server_does_not_weight_windows_again():
+    experiment = built("optimizer=synchronous quorum.size=3")
+    one, other = trained(experiment), trained(experiment.with_budget(shares=np.full(12, 1 / 12, np.float32)))
+    np.testing.assert_equal(one.center, other.center)
 
 
 def test_sampled_clients_whose_steps_follow_their_samples_are_not_weighted_twice():

@@ -57,6 +57,7 @@ FEATURES = {
     "average": Feature("evaluate.average=polynomial", {"evaluate.average": None}),
     "statistics": Feature("model.norm=batch model.statistics=average", {"model.statistics": "recompute"}),
     "sampling": Feature("clients.share=0.75", {"clients.share": 1}),
+    "weighting": Feature("clients.weighting=samples", {"clients.weighting": "equal"}, "samples".__eq__),
     "epochs": Feature("clients.epochs=1", {"clients.epochs": None}),
     "clock": Feature(
         "schedule=cosine schedule.clock=updates", {"schedule.clock": None}, {"updates", "samples"}.__contains__

@@ -111,7 +111,8 @@ def test_frozen_weights_are_arguments_of_the_step(folders, precision):
     assert sum(np.size(each) for each in traced.jaxpr.consts) < 100
     assert replica.data.frozen["transformer.wte.weight"].dtype.name == precision.replace("bf", "bfloat")
     products = [line for line in traced.lower().as_text().splitlines() if "dot_general" in line]
-    assert {line.rstrip(">").rpartition("x")[2] for line in products} == {precision.replace("loat", "")}
+    of_weights = [line for line in products if "batching_dims" not in line]  # attention has its scores in float32
+    assert {line.rstrip(">").rpartition("x")[2] for line in of_weights} == {precision.replace("loat", "")}
 
 
 def test_seeds_draw_the_adapters_and_nothing_else(folders):

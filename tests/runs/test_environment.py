@@ -67,6 +67,8 @@ def interrupt(*overrides):
     ],
 )
 def test_no_file_has_the_value_and_reading_results_needs_no_variable(monkeypatch, capsys, command):
+    # Hydra's launchers close all log handlers, and that of absl would close the stream with which pytest captures.
+    monkeypatch.setattr("absl.logging.PythonHandler.close", lambda handler: None)
     monkeypatch.setenv("HEADER", f"{{key: {SECRET}}}")
     derived = "dataset.header=[key-${dataset.arguments.token},${oc.decode:${oc.env:HEADER}}]"
     assert main([*command.split(), *TASK, *TOKEN, derived, "output=out"]) == 0

@@ -1,9 +1,10 @@
-"""When a run takes checkpoints."""
+"""When and where a run takes checkpoints."""
 
 import time
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+FOLDER = "checkpoints"
 AUTO = "auto"  # the default of `checkpoint.seconds`
 AUTO_SECONDS = 600.0
 

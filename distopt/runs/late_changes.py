@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from distopt.migrations.late_changes import recover_late_changes
-from distopt.runs import checkpoints
+from distopt.runs.checkpoint_plan import FOLDER
 from distopt.settings import changed, flat
 from distopt.system.files import npz
 from distopt.system.files.untrusted import BROKEN, read_mapping, regular
@@ -27,7 +27,7 @@ def _read_late_changes(folder: Path) -> list[str]:
     if KEY in stored:
         return list(stored[KEY])
     info = read_mapping(folder / "run.json")
-    files = [*folder.glob("model.npz"), *folder.glob(f"{checkpoints.FOLDER}/*.npz")]
+    files = [*folder.glob("model.npz"), *folder.glob(f"{FOLDER}/*.npz")]
     if info.get("execution") != "eager" or not files:
         return []
     with zipfile.ZipFile(regular(files[0])) as archive:

@@ -3,7 +3,7 @@ import pandas as pd
 import pytest
 
 from distopt.errors import ResultsError
-from distopt.metrics.convergence import Curve, aggregate, area, best, curve, sent_by, to_stay, to_target
+from distopt.metrics.convergence import Curve, aggregate, area, best, curve, find_best_held, sent_by, to_stay, to_target
 from scripts.tools import folders
 
 
@@ -72,6 +72,14 @@ def test_who_only_passes_the_target_has_not_arrived():
     assert to_stay(passing, 0.1, "lower") == np.inf
     assert to_stay(line(range(4), [0.1, 0.2, 0.8, 0.3]), 0.7) == np.inf
     assert to_stay(line([], []), 0.5) == np.inf
+
+
+@pytest.mark.parametrize(
+    ("values", "held"),
+    [([0, 5, 6, 7, 7, 7, 9], 7), ([0, 8, 8, 1, 2, 2, 9], 8), ([0, 1, 2, 3, 4, 5, 6], 4), ([0, 9], 9)],
+)
+def test_the_luck_of_the_last_evaluations_is_no_value_that_was_held(values, held):
+    assert find_best_held(line(range(len(values)), values), 1.5) == held
 
 
 def test_best_ignores_what_is_not_finite():

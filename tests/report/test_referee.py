@@ -30,7 +30,7 @@ def test_a_sweep_has_no_luck_so_a_small_change_of_the_order_is_said(tmp_path, st
     curves = {"adag": draw_curve([0, 1, 14], [0.1, 0.8, 0.9]), "agn": draw_curve([0, steady_s], [0.1, 0.9])}
     for name, rows in curves.items():
         folders.write(tmp_path / name, settings=folders.config(name), eval_rows=rows)
-    assert ("AGN leads at the harder target 0.9" in read_caveats(tmp_path, target=0.8).get("order", "")) == is_said
+    assert ("AGN leads at the harder target 0.8961" in read_caveats(tmp_path, target=0.8).get("order", "")) == is_said
 
 
 def draw_curve(times, values, **others):

@@ -24,9 +24,9 @@ def make(tmp_path, slopes, **facts):
 def test_rows_against_known_numbers(tmp_path):
     rows = compare([make(tmp_path, {"agn": [0.08, 0.08], "adag": [0.04, 0.04]})]).set_index("configuration")
     agn, adag = rows.loc["agn"], rows.loc["adag"]
-    assert agn["target"] == pytest.approx(0.4)  # the best that both reached
-    assert (agn["time_to_target_s"], adag["time_to_target_s"]) == (5, 10)
-    assert (agn["te_target"], agn["te_area"]) == pytest.approx((2, 2))
+    assert agn["target"] == pytest.approx(0.28)  # which both hold in the last third of their time
+    assert (agn["time_to_target_s"], adag["time_to_target_s"]) == (4, 7)
+    assert (agn["te_target"], agn["te_area"]) == pytest.approx((7 / 4, 2))
     assert (adag["te_target"], adag["te_area"], adag["reference"]) == (1, 1, "adag")
     assert (agn["seeds"], agn["final"], agn["final_std"]) == (2, pytest.approx(0.8), 0)
     assert (agn["updates"], agn["samples_per_s"]) == (200, pytest.approx(64000 / 20))
@@ -190,7 +190,7 @@ def test_runs_that_broke_off_stay_but_give_no_efficiency(tmp_path):
     rows = compare([tmp_path]).set_index("configuration")
     assert rows.loc["adag", "status"] == "diverged"
     assert np.isnan(rows.loc["adag", "te_area"])
-    assert rows.loc["agn", "target"] == pytest.approx(0.8)
+    assert rows.loc["agn", "target"] == pytest.approx(0.56)
     assert rows.loc["adag", "reference"] == "agn"
 
 

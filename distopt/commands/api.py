@@ -3,6 +3,7 @@
 import warnings
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
+from functools import partial
 from os import PathLike
 from typing import TYPE_CHECKING, Any
 
@@ -87,11 +88,12 @@ def sweep(parts: Sequence[Any], folder: Folder, progress: bool) -> Runs:
     if resources.address is None:  # a script need not be safe to import in other processes
         resources = resources._replace(processes=resources.processes or 1)
     runs = combine(words, given.folder)
-    if timing := plan_sweep_time(runs).to_args():
+    make_runs = partial(carry_out, resources=resources, console=_console(progress))
+    if timing := plan_sweep_time(runs, make_runs).to_args():
         runs = combine([*words, *timing], given.folder)
     labelled = [*zip(labels(runs), (each.config for each in runs), strict=True)]
     with _recording(["run", "-m"], given):
-        ends = carry_out(labelled, resources, _console(progress))
+        ends = make_runs(labelled)
     if any(end.status in ("interrupted", NOT_STARTED) for end in ends):
         raise KeyboardInterrupt
     if not any(end.folder for end in ends):

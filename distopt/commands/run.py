@@ -4,7 +4,7 @@ import argparse
 import os
 import shlex
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -113,7 +113,7 @@ def main(arguments: list[str]) -> int:
         if chosen is not None and own:
             raise ConfigError(f"{own[-1]}: hydra/launcher decides how many runs are made at a time; leave it out")
         plugin = None if chosen is None else Plugin(chosen, given.config_dir, given.config_name)
-        if timing := plan_sweep_time(runs).to_args():
+        if timing := plan_sweep_time(runs, partial(_carry_out, resources, plugin)).to_args():
             runs = expand([*words, *timing])
         return _run_several(runs, arguments, resources, plugin)
     if own:
@@ -197,6 +197,23 @@ def _inform(arguments: list[str], config_dir: str | None) -> int:
     return 0
 
 
+def _carry_out(
+    resources: "Resources",
+    plugin: "Plugin | None",
+    configs: Sequence[tuple[str, "DictConfig"]],
+    ended: Callable[["End", "Run | None"], None] | None = None,
+    *,
+    compares: bool = True,
+) -> list["End"]:
+    """Make labelled runs with Hydra's launcher, if one is chosen, and else with distopt's processes."""
+    from distopt.runner.display import Terminal
+    from distopt.runner.sweep import Sweep, sweep
+
+    if plugin:
+        return Sweep(Terminal(), ended, plugin=plugin.launch, compares=compares).run(configs)
+    return sweep(configs, resources, Terminal(), ended, compares=compares)
+
+
 def _run_several(
     runs: Sequence["Combination"], arguments: list[str], resources: "Resources", plugin: "Plugin | None"
 ) -> int:
@@ -204,8 +221,7 @@ def _run_several(
     from distopt.config.combinations import labels
     from distopt.report import ends
     from distopt.report.answer.screen import WIDTH
-    from distopt.runner.display import Terminal
-    from distopt.runner.sweep import FEW, Sweep, sweep
+    from distopt.runner.sweep import FEW
     from distopt.system import process
 
     def show(end: "End", run: "Run | None") -> None:
@@ -217,10 +233,7 @@ def _run_several(
 
     configs = [*zip(labels(runs), (run.config for run in runs), strict=True)]
     compares = len(runs) > len({run.config.seed for run in runs})
-    if plugin:
-        carried_out = Sweep(Terminal(), show, plugin=plugin.launch, compares=compares).run(configs)
-    else:
-        carried_out = sweep(configs, resources, Terminal(), show, compares=compares)
+    carried_out = _carry_out(resources, plugin, configs, show, compares=compares)
     code = max(EXIT_CODES.get(end.status, 1) for end in carried_out)
     failures = remarks("table", ends.list_failures(carried_out), WIDTH).splitlines()
     folders = [end.folder for end in carried_out if end.folder]

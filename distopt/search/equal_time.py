@@ -1,7 +1,10 @@
 """The time that all runs of a comparison get, where time is ranked."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
 from typing import Any
+
+from omegaconf import DictConfig, OmegaConf
 
 from distopt.analysis.comparison.question import Question
 from distopt.analysis.goal import SPAN, space_evaluations
@@ -10,6 +13,9 @@ from distopt.config import Combination, located, validate
 from distopt.errors import DistoptError
 from distopt.launchers.exchange import choose_exchange
 from distopt.launchers.workload import cluster, workload
+from distopt.records import FINISHED
+from distopt.runner.sweep import NOT_STARTED, End
+from distopt.runs import results
 from distopt.schema import BUDGETS
 from distopt.schema.choices import packaged
 from distopt.schema.costs import TIME
@@ -21,29 +27,35 @@ from distopt.training.building import outline
 from distopt.training.worker import devices
 
 Config = Mapping[str, Any]
+CarryOut = Callable[[Sequence[tuple[str, DictConfig]]], list[End]]  # makes labelled runs as the sweep does
 SECONDS = "stop.seconds"
+PILOTS = ".pilots"  # below `output`, where no comparison looks
 SPACING = ("points", "every", "start", "growth")  # of the group `evaluate`
 
 
-def plan_sweep_time(runs: Sequence[Combination]) -> Overrides:
-    """Return the overrides that give a simulated sweep the time and the evaluations of a tuning, if it ranks times.
+def plan_sweep_time(runs: Sequence[Combination], carry_out: CarryOut) -> Overrides:
+    """Return the overrides that give a sweep the time and the evaluations of a tuning, if it ranks times.
 
     Without a given budget, that is the time which the first configuration needs for the default epochs.
     """
+    of_one_seed = [run.config for run in runs if run.config.seed == runs[0].config.seed]
     try:
-        configs = [validate(run.config) for run in runs if run.config.seed == runs[0].config.seed]
+        configs = [validate(config) for config in of_one_seed]
     except DistoptError:  # the run itself says what is wrong
         return NO_OVERRIDES
     question = Question.from_config(configs[0])
     if len(configs) < 2 or question.asks_final or question.cost not in (None, TIME):
         return NO_OVERRIDES
-    if not all(config["launcher"]["name"] == "sim" for config in configs):
+    launchers = {config["launcher"]["name"] for config in configs}
+    if launchers not in ({"sim"}, {"ray"}):
         return NO_OVERRIDES
-    if not any(map(_is_budget_given, configs)) and all(map(can_span_seconds, configs)):
-        seconds = next(filter(None, map(_predict_time, configs)), None)
-        budget = Overrides({SECONDS: seconds}) if seconds else NO_OVERRIDES
+    budget = NO_OVERRIDES
+    if any(map(_is_budget_given, configs)) or not all(map(can_span_seconds, configs)):
+        seconds = _find_common_time(configs)
     else:
-        seconds, budget = _find_common_time(configs), NO_OVERRIDES
+        times = map(_predict_time, configs) if "sim" in launchers else (_run_pilot(c, carry_out) for c in of_one_seed)
+        if seconds := next(filter(None, times), None):
+            budget = Overrides({SECONDS: seconds})
     if not seconds or any(map(_is_spacing_given, configs)):
         return budget
     return budget.merge(space_evaluations(seconds / SPAN))
@@ -72,6 +84,18 @@ def _predict_time(config: Config) -> float | None:
         return round_limit(predict(cluster(experiment), workload(experiment))["time_s"])
     except DistoptError:
         return None
+
+
+def _run_pilot(config: DictConfig, carry_out: CarryOut) -> float | None:
+    """Return the same of real workers. A repeated sweep finds this run finished, and so gets the same time."""
+    changes = {"seed": 0, "name": None, "trackers": [], "output": str(Path(config.output, PILOTS))}
+    pilot: Any = OmegaConf.merge(config, changes)
+    (end,) = carry_out([("the pilot run, whose time all runs get", pilot)])
+    if end.status in ("interrupted", NOT_STARTED):
+        raise KeyboardInterrupt
+    if end.folder is None or end.status not in FINISHED:
+        return None
+    return round_limit(results.load(end.folder).summary["time_s"])
 
 
 def can_span_seconds(config: Config) -> bool:

@@ -1,4 +1,4 @@
-"""A simulated sweep that ranks times gives all its runs the same time, unless it is given a budget."""
+"""A sweep that ranks times gives all its runs the same time, unless it is given a budget."""
 
 import pytest
 
@@ -14,7 +14,7 @@ SECONDS = 450 * (0.01 + 0.04)  # 40 epochs of 360 samples on each worker are 450
 
 
 def plan(words):
-    return {key: float(value) for key, value in plan_sweep_time(combine(f"{TASK} {words}".split())).items()}
+    return {key: float(value) for key, value in plan_sweep_time(combine(f"{TASK} {words}".split()), None).items()}
 
 
 @pytest.mark.parametrize("words", ["", "seed=3,4", "target=0.9", "metric=loss cost=time", "schedule=cosine"])
@@ -40,8 +40,19 @@ def test_given_seconds_are_evaluated_alike_and_given_evaluations_stand():
     assert plan(f"{BOTH} evaluate.points=3") == {"stop.seconds": SECONDS}
 
 
-def test_real_runs_keep_their_epochs():
-    assert not plan_sweep_time(combine(["launcher=ray", BOTH]))
+@pytest.mark.ray
+def test_real_runs_get_the_time_of_a_pilot_that_is_made_once_and_not_compared(tmp_path):
+    words = f"launcher=ray model=logistic workers=2 {BOTH} evaluate.points=2 output={tmp_path}"
+    runs, again = distopt.sweep(words), distopt.sweep(words)
+    (pilot,) = map(distopt.load, tmp_path.glob(".pilots/2*"))
+    assert (pilot.optimizer, pilot.config["epochs"]) == ("synchronous", 40)
+    assert [run.config["stop"]["seconds"] for run in runs] == pytest.approx([pilot.summary["time_s"]] * 2, rel=1e-3)
+    assert [run.folder for run in again] == [run.folder for run in runs]
+    assert len(distopt.compare(tmp_path)) == 2
+
+
+def test_real_runs_whose_schedule_needs_its_steps_keep_their_epochs():
+    assert not plan_sweep_time(combine(["launcher=ray", "schedule=cosine", BOTH]), None)
 
 
 def test_a_sweep_trains_for_that_time_and_more_seeds_reuse_its_runs(tmp_path):

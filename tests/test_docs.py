@@ -170,7 +170,7 @@ def test_the_quickstart_ends_with_a_figure_and_a_table(tmp_path, monkeypatch, ca
         out, err = capsys.readouterr()
         printed += err + out
     shown = "".join(blocks(QUICKSTART, "text")).replace("─", "").splitlines()
-    shown = [line.rpartition("may decide. ")[2] for line in shown]  # rounding decides which of two equals leads
+    shown = [re.sub(r".*(may decide|as long)\. ", "", line) for line in shown]  # rounding decides a close race
     assert [line for line in shown if not is_printed(line.replace("*", ""), printed.replace("*", ""))] == []
     assert all(Path(each.file).is_file() for each in EXAMPLES.values() if each.page == "quickstart")
     assert Path("paper/convergence_time.pdf").read_bytes().startswith(b"%PDF")

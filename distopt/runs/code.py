@@ -13,6 +13,7 @@ from typing import Any
 
 from distopt import plugins
 from distopt.errors import ResultsError
+from distopt.plugins.pickled import KEPT_BYTES, PORTABLE, SUFFIX, TEXT
 from distopt.system.files import bundle
 from distopt.system.files.atomic import write_atomically
 from distopt.system.files.bundle import FOLDER, Bundle
@@ -20,13 +21,12 @@ from distopt.system.files.places import list_moved
 from distopt.system.files.untrusted import BROKEN, read_mapping, reason, regular
 
 INDEX = "index.json"
-MOST_BYTES = 2**23  # of a pickled function that is kept; a tuning has hundreds of runs
 
 
 def refusal(sources: Bundle) -> str | None:
     """Return why a run's folder gets no copy of a bundle; None if it gets one."""
-    large = sources.checksum and len(sources.files[sources.entry]) > MOST_BYTES
-    return f"it reads more than {MOST_BYTES // 2**20} MB of variables" if large else sources.problem
+    large = sources.checksum and len(sources.files[sources.entry]) > KEPT_BYTES
+    return f"it reads more than {KEPT_BYTES // 2**20} MB of variables" if large else sources.problem
 
 
 def store(bundles: Mapping[str, Bundle], folder: Path) -> None:
@@ -55,12 +55,12 @@ def copies(folder: Path, config: Mapping[str, Any]) -> dict[str, Bundle]:
     """Return a run's copies of the code that some of its settings name, for `plugins.frozen`; check its trust first.
 
     Raises:
-        ResultsError: they are damaged, or another version of Python has pickled them.
+        ResultsError: they are damaged, or are only bytecode of another version of Python.
     """
     stored = read_copies(folder, config)
     for name, sources in stored.items():
         if sources.checksum:
-            _require_same_python(folder, name)
+            stored[name] = _suit_this_python(sources, folder, name)
     return {name: _relocate(sources, folder) for name, sources in stored.items()}
 
 
@@ -84,18 +84,27 @@ def remove_folder(name: str) -> str:
     return f"{os.path.basename(path)}:{attribute}" if path.endswith(".py") else name
 
 
-def _require_same_python(folder: Path, name: str) -> None:
-    """Refuse a pickled function of another version of Python, whose bytecode would crash this process."""
+def _suit_this_python(sources: Bundle, folder: Path, name: str) -> Bundle:
+    """Return a pickled function without the bytecode of another version of Python, which would crash this process."""
     try:
         then = str(read_mapping(folder / "run.json")["versions"]["python"])
     except BROKEN as error:
         raise ResultsError(f"{folder}: run.json lacks its Python's version ({reason(error)}); restore it") from None
     now = platform.python_version()
-    if then.split(".")[:2] != now.split(".")[:2]:
-        raise ResultsError(
-            f"{folder}: {plugins.short(name)} is stored as bytecode of Python {then}, which Python {now} cannot run; "
-            "use the environment that made the run, or start a new run with the function"
-        )
+    if then.split(".")[:2] == now.split(".")[:2] or sources.entry.endswith(PORTABLE):
+        return sources
+    stem = sources.entry.removesuffix(SUFFIX)
+    if stem + PORTABLE in sources.files:
+        return sources._replace(entry=stem + PORTABLE)
+    text = sources.files.get(stem + TEXT)
+    with suppress(*BROKEN):
+        if (defined := plugins.bundle_of(name)) and text in (None, defined.files.get(stem + TEXT)):
+            return defined
+    where = f", as {folder / FOLDER / (stem + TEXT)} has it" if text else ""
+    raise ResultsError(
+        f"{folder}: {plugins.short(name)} is stored as bytecode of Python {then}, which Python {now} cannot run; "
+        f"define it again in this notebook or script{where}"
+    )
 
 
 def _find_moved_entry(name: str, entries: Mapping[str, Any]) -> Any:

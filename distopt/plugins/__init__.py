@@ -133,15 +133,19 @@ def find(kind: str, name: str, key: str | None = None) -> Any | None:
     if not colon:
         return None
     if copy := sources.copy_of(name) or (file_of(name) and _bundle(name, given)):
-        return _in_bundle(copy, attribute, given)
+        found = _in_bundle(copy, attribute, given)
+        sources.complete(name)
+        return found
     if name in sources.objects:
         return sources.objects[name]
     try:
-        return attrgetter(attribute)(_imported(module or attribute, given))
+        found = attrgetter(attribute)(_imported(module or attribute, given))
     except (ModuleNotFoundError, AttributeError) as error:
         way = "install its package or put its folder on PYTHONPATH"
         way = "define it in this notebook or script, or name a file" if module == sources.MAIN else way
         raise ConfigError(f"{given}: {error}; {way}") from None
+    sources.complete(name)
+    return found
 
 
 def module_of(path: Path, given: str) -> ModuleType:

@@ -7,6 +7,7 @@ processes (`held`, `receive`). A resumed or replayed run takes them from its fol
 import sys
 from collections.abc import Callable, Hashable, Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from operator import attrgetter
 from pathlib import Path
 from typing import Any
@@ -20,7 +21,6 @@ MAIN = "__main__"
 _copies: dict[str, Bundle] = {}  # from another process or from a run's folder, by name
 _read: dict[str, Bundle | None] | None = None  # by this process, within `frozen`
 _computed: dict[Hashable, Any] | None = None  # by `compute_once`, within `frozen`
-_imported: dict[str, tuple[Any, Bundle | None]] = {}  # by module: its specification, and its sources at that time
 objects: dict[str, Any] = {}  # that were passed in Python and have no importable name
 
 
@@ -61,9 +61,18 @@ def _current(name: str) -> Bundle | None:
         return bundle.of_module(home)
     if home == MAIN or module.__spec__ is None:
         return pickled.of(attribute, attrgetter(attribute)(module))
-    if home not in _imported or _imported[home][0] is not module.__spec__:  # an edit counts once it is reloaded
-        _imported[home] = module.__spec__, bundle.of_module(home)
-    return _imported[home][1]
+    return bundle.of_module(home)
+
+
+def complete(name: str) -> None:
+    """Add to a name's bundle the modules that its import has made findable, as by a change of `sys.path`."""
+    if _read is None or copy_of(name) or not (before := _read.get(name)) or before.checksum:
+        return
+    after = compute_once(("after its import", before.root, before.entry), partial(_current, name))
+    if after and after.other_roots != before.other_roots:
+        files = dict(sorted({**after.files, **before.files}.items()))
+        completed = before._replace(files=files, other_roots=after.other_roots)
+        _read.update({other: completed for other, each in _read.items() if each == before})
 
 
 @contextmanager

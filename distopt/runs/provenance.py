@@ -106,7 +106,7 @@ def code(optimizer: str, model: str, *more: str) -> str:
             parts += [
                 own.digest,
                 own.entry,
-                frozenset(Path(own.root, file) for file in own.files),
+                frozenset(map(own.locate, own.files)),
                 sys.modules.get(own.module or ""),
             ]
     return _code(*filter(None, parts))

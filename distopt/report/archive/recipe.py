@@ -117,7 +117,9 @@ def build_recipe(runs: Sequence[Run]) -> Recipe:
         else:
             recipe.steps.append(step)
     outputs = {places.find(_locate_output(run, commands[run])) or "." for run in runs}
-    roots = {places.find(each.root) or "." for run in runs for each in sources[run].values() if _is_module(each)}
+    bundles = [each for run in runs for each in sources[run].values()]
+    roots = {places.find(each.root) or "." for each in bundles if _is_module(each)}
+    roots |= {places.find(root) or "." for each in bundles for root in each.other_roots.values()}
     caveats = [*dict.fromkeys(recipe.caveats)]
     return recipe._replace(outputs=sorted(outputs), import_paths=sorted(roots - {"."}), caveats=caveats)
 
@@ -183,7 +185,9 @@ def _choose_places(
     inputs: dict[str, str] = {}
     for run in runs:
         folders[_locate_output(run, commands[run])] = "results"
-        folders |= {os.path.normpath(each.root): "code" for each in sources[run].values() if not each.checksum}
+        for each in sources[run].values():
+            if not each.checksum:
+                folders |= dict.fromkeys(map(os.path.normpath, (each.root, *each.other_roots.values())), "code")
         for command in commands[run]:
             folders[command.folder] = "project"
             if command.config_dir:
@@ -229,7 +233,7 @@ def _place_configuration(command: Command, places: Places) -> dict[str, bytes]:
 def _place_code(sources: Mapping[str, Bundle], places: Places) -> dict[str, bytes]:
     """Return the user's source files. A pickled function is none, and may hold anything that its notebook had."""
     return {
-        posixpath.normpath(f"{places.find(each.root)}/{name}"): text
+        posixpath.normpath(f"{places.find(each.find_root(name))}/{name}"): text
         for each in sources.values()
         if not each.checksum
         for name, text in each.files.items()

@@ -1,4 +1,4 @@
-"""A user's Python file with the modules beside it that it imports, held in memory.
+"""A user's Python file with the modules that it imports and that are not installed, held in memory.
 
 A bundle is imported without `sys.path`, the same on every node, whatever happens to the files meanwhile.
 """
@@ -6,13 +6,15 @@ A bundle is imported without `sys.path`, the same on every node, whatever happen
 import ast
 import hashlib
 import importlib
+import math
 import multiprocessing
+import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from importlib.abc import MetaPathFinder, SourceLoader
 from importlib.machinery import ModuleSpec, PathFinder
-from importlib.util import spec_from_loader
+from importlib.util import find_spec, spec_from_loader
 from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
@@ -26,6 +28,8 @@ FOLDER = "code"  # of the copy in a run's folder
 ALIAS = "distopt_file_"  # before the module name of a file outside any package, which might shadow an installed one
 MOST_FILES = 200  # that a module imports from its own project; one with more counts as a library
 
+_first_read: dict[Path, tuple[ModuleSpec, bytes]] = {}  # the sources of modules that a plain `import` has run
+
 
 class Bundle(NamedTuple):
     """Sources by their paths below a root."""
@@ -36,11 +40,20 @@ class Bundle(NamedTuple):
     module: str | None = None  # by which the user named the entry; None: by its path
     checksum: str | None = None  # of a pickled entry, whose bytes differ from process to process
     problem: str | None = None  # why the entry could not be pickled
+    other_roots: Mapping[str, str] = {}  # of the top-level modules that lie elsewhere, by their names
+
+    def find_root(self, file: str) -> str:
+        """Return the folder below which one of its files or packages lies."""
+        return self.other_roots.get(_name_top_module(file), self.root)
+
+    def locate(self, file: str) -> Path:
+        """Return the path of one of them."""
+        return Path(self.find_root(file), file)
 
     @property
     def paths(self) -> set[str]:
         """Those of its files."""
-        return {str(Path(self.root, file)) for file in self.files}
+        return {str(self.locate(file)) for file in self.files}
 
     @property
     def libraries(self) -> set[str]:
@@ -58,14 +71,59 @@ def of(path: Path, root: Path | None = None) -> Bundle:
     """Return the bundle of a file; by default its root is above its packages. Raises one of `untrusted.BROKEN`."""
     root = root or next((each for each in path.parents if not (each / "__init__.py").is_file()), path.parents[-1])
     files: dict[str, bytes] = {}
-    waiting = [regular(path), *_modules(root, path.parent.relative_to(root).parts)]
-    while waiting:
+    wanted = _collect_files(root, [regular(path), *_modules(root, path.parent.relative_to(root).parts)], files)
+    other_roots: dict[str, str] = {}
+    while wanted:
+        parts = wanted.pop()
+        if other := _find_root(parts[0]):
+            found = dict(files)
+            more = _collect_files(other, _modules(other, parts), found, most=len(files) + MOST_FILES)
+            if len(files) < len(found) <= len(files) + MOST_FILES:
+                other_roots |= dict.fromkeys(map(_name_top_module, found.keys() - files), str(other))
+                files = found
+                wanted += more
+    entry = path.relative_to(root).as_posix()
+    return Bundle(str(root), entry, dict(sorted(files.items())), other_roots=dict(sorted(other_roots.items())))
+
+
+def _collect_files(
+    root: Path, waiting: list[Path], files: dict[str, bytes], most: float = math.inf
+) -> list[tuple[str, ...]]:
+    """Add some files and those below their root that they import to `files`; return the other imported names."""
+    others = set()
+    while waiting and len(files) <= most:
         file = waiting.pop()
         if (name := file.relative_to(root).as_posix()) not in files:
-            files[name] = file.read_bytes()
-            package = file.parent.relative_to(root).parts
-            waiting += [found for parts in _imports(files[name], package) for found in _modules(root, parts)]
-    return Bundle(str(root), path.relative_to(root).as_posix(), dict(sorted(files.items())))
+            files[name] = _read_source(file, name)
+            for parts in _imports(files[name], file.parent.relative_to(root).parts):
+                if found := _modules(root, parts):
+                    waiting += found
+                elif parts:
+                    others.add(parts)
+    return sorted(others)
+
+
+def _read_source(file: Path, name: str) -> bytes:
+    """Return a file's text. If a plain `import` has run it, an edit counts only once it is reloaded."""
+    spec = getattr(sys.modules.get(_name_module(name)), "__spec__", None)
+    if spec is None or isinstance(spec.loader, _Importer) or os.path.abspath(str(spec.origin)) != str(file):
+        return file.read_bytes()
+    if file not in _first_read or _first_read[file][0] is not spec:
+        _first_read[file] = spec, file.read_bytes()
+    return _first_read[file][1]
+
+
+def _find_root(module: str) -> Path | None:
+    """Return the folder from which Python imports a top-level module; None if it is installed or missing."""
+    try:
+        spec = None if module == "__main__" else find_spec(module)
+    except ImportError, ValueError:  # it has no specification, or is blocked
+        return None
+    if spec is None:
+        return None
+    places = spec.submodule_search_locations or ([spec.origin] if spec.has_location else [])
+    paths = (Path(os.path.abspath(str(place))) for place in places)
+    return next((path.parent for path in paths if not installed(path)), None)
 
 
 def of_module(module: str) -> Bundle | None:
@@ -138,7 +196,7 @@ class _Importer(MetaPathFinder, SourceLoader):  # type: ignore[misc]
         if not any(name.startswith(f"{fullname}.") for name in self.files):
             return None
         spec = ModuleSpec(fullname, None, is_package=True)  # a folder without __init__.py
-        spec.submodule_search_locations = [str(Path(self.bundle.root, *fullname.split(".")))]
+        spec.submodule_search_locations = [str(self.bundle.locate(fullname.replace(".", "/")))]
         return spec
 
     def exec_module(self, module: ModuleType) -> None:
@@ -147,17 +205,25 @@ class _Importer(MetaPathFinder, SourceLoader):  # type: ignore[misc]
             super().exec_module(module)
 
     def get_filename(self, fullname: str) -> str:
-        return str(Path(self.bundle.root, self.files[fullname]))
+        return str(self.bundle.locate(self.files[fullname]))
 
     def get_data(self, path: str) -> bytes:
-        name = Path(path).relative_to(self.bundle.root).as_posix()
-        return self.bundle.files[name] if name in self.bundle.files else Path(path).read_bytes()
+        name = next((file for file in self.bundle.files if self.bundle.locate(file) == Path(path)), None)
+        return Path(path).read_bytes() if name is None else self.bundle.files[name]
 
 
 def _module(bundle: Bundle, file: str) -> str:
     """Return the name under which a file of a bundle is imported."""
     if file == bundle.entry and "/" not in file and not bundle.module:
         return ALIAS + file.removesuffix(".py").replace(".", "_")
+    return _name_module(file)
+
+
+def _name_top_module(file: str) -> str:
+    return _name_module(file).partition(".")[0]
+
+
+def _name_module(file: str) -> str:
     return file.removesuffix(".py").replace("/", ".").removesuffix(".__init__")
 
 

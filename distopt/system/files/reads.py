@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import cache
+from importlib.machinery import SourceFileLoader
 from pathlib import Path
 from typing import Any
 
@@ -36,6 +37,7 @@ def watching(scope: Iterable[str], root: str) -> Iterator[None]:
     """Remember the files that a block reads below the code's root, the working folder, or a path of its scope."""
     _add_hook()
     scope, openers, started = frozenset(scope), dict[str, str](), time.time()
+    imported = set(sys.modules)
     token = _openers.set(openers)
     try:
         yield
@@ -51,6 +53,16 @@ def watching(scope: Iterable[str], root: str) -> Iterator[None]:
                 _written.add(path)  # by a library that does not open files through Python
             elif content:
                 hashes[path] = content
+    for path in _list_own_modules(sys.modules.keys() - imported)[:MOST_FILES]:
+        if content := _hash_file(path):
+            hashes.setdefault(path, content)
+
+
+def _list_own_modules(names: Iterable[str]) -> list[str]:
+    """Return the files of the modules that are neither installed nor in a bundle, as `import_module` may find them."""
+    specs = (getattr(sys.modules.get(name), "__spec__", None) for name in sorted(names))
+    files = (spec.origin for spec in specs if spec and type(spec.loader) is SourceFileLoader)
+    return [os.path.abspath(file) for file in files if not installed(Path(file))]
 
 
 def list_read(texts: set[str]) -> dict[str, str]:

@@ -46,6 +46,11 @@ def left_doubts(config: Mapping[str, Any]) -> bool:
     return is_older(config, than="0.12")
 
 
+def hashed_few_samples(config: Mapping[str, Any]) -> bool:
+    """Return whether a run hashed only 32 samples of a large Python data set."""
+    return is_older(config, than="0.13")
+
+
 def scale_indicators(
     mean: np.ndarray, std: np.ndarray, remaining_mean: np.ndarray, remaining_std: np.ndarray
 ) -> tuple[np.ndarray, np.ndarray]:

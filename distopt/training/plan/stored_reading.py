@@ -1,6 +1,6 @@
 """A file that a stored run has read is read in the same way again, whatever today's detection would find."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -8,7 +8,7 @@ from typing import Any
 from distopt.datasets.spec import FILE_KEYS, DataSpec, InputFile
 from distopt.datasets.tabular.options import TableOptions
 from distopt.errors import ConfigError
-from distopt.migrations.preprocessing import left_doubts, trusted_quotes
+from distopt.migrations.preprocessing import hashed_few_samples, left_doubts, trusted_quotes
 from distopt.runs.moved import find_stored_run
 from distopt.system.files import digest
 from distopt.system.files.untrusted import BROKEN
@@ -20,7 +20,8 @@ def adopt_stored_reading(spec: DataSpec[Any], config: Mapping[str, Any]) -> Data
 
     A run that it resumes or replays also keeps its samples.
     """
-    spec = spec._replace(settles_doubts=not _continues_doubts(config))
+    spec = spec._replace(settles_doubts=not _continues(config, left_doubts))
+    spec = spec._replace(hashes_widely=not _continues(config, hashed_few_samples))
     if not isinstance(spec.options, TableOptions):
         return spec
     with suppress(ConfigError, *BROKEN):  # whoever needs a damaged folder or file reports it
@@ -33,12 +34,12 @@ def adopt_stored_reading(spec: DataSpec[Any], config: Mapping[str, Any]) -> Data
     return spec
 
 
-def _continues_doubts(config: Mapping[str, Any]) -> bool:
-    """Return whether a configuration resumes or replays a run that `left_doubts`; a stored replay does both."""
+def _continues(config: Mapping[str, Any], is_such: Callable[[Mapping[str, Any]], bool]) -> bool:
+    """Return whether a configuration resumes or replays a run of some kind; a stored replay does both."""
     for folder in filter(None, (config.get("resume"), config.get("launcher", {}).get("trace"))):
         with suppress(*BROKEN):
             stored_config, _ = preprocessing.recorded(Path(folder).expanduser())
-            if stored_config and left_doubts(stored_config):
+            if stored_config and is_such(stored_config):
                 return True
     return False
 

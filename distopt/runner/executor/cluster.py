@@ -17,7 +17,7 @@ from distopt.launchers.ray.hosts.host import ServiceFactory, TrialHost
 from distopt.launchers.ray.hosts.layout import gpu_places, nvidia_gpus, without_gpus
 from distopt.launchers.ray.remote import Stored
 from distopt.launchers.ray.transport.link import Link
-from distopt.runner.executor.inputs import Orders
+from distopt.runner.executor.inputs import DriverData, Orders
 from distopt.runner.executor.protocol import NodeApi
 from distopt.runner.executor.remote import Actor
 from distopt.runner.executor.scheduler import Lost
@@ -38,7 +38,7 @@ STARTS = 3  # failed ones for each slot, with no success between them, that end 
 
 @contextmanager
 def connected(
-    resources: Resources, configs: Sequence[Mapping[str, Any]], console: Console, turn: threading.Lock
+    resources: Resources, configs: Sequence[Mapping[str, Any]], console: Console, data: DriverData
 ) -> Iterator["Cluster"]:
     """Join a cluster for the duration of a block; raises DistoptError if it cannot make runs like `configs`."""
     address = str(resources.address)
@@ -56,7 +56,7 @@ def connected(
     nodes.call(address, KEY)
     with nodes.joined(address, key=KEY) as ray:
         framework = find_framework(valid) if nvidia_gpus(ray.nodes()) else JAX
-        yield Cluster(ray, resources, count_devices(valid), console, turn, list_converters(valid), framework)
+        yield Cluster(ray, resources, count_devices(valid), console, data, list_converters(valid), framework)
 
 
 def list_converters(configs: Sequence[Mapping[str, Any]]) -> tuple[str, ...]:
@@ -78,13 +78,14 @@ class Cluster:
         resources: Resources,
         devices: int,
         console: Console,
-        turn: threading.Lock,
+        data: DriverData,
         packages: tuple[str, ...] = (),
         framework: Framework | None = JAX,
     ) -> None:
         """Check the nodes for runs with some devices and packages, and say what will be used; raises DistoptError."""
         self._ray, self._resources, self._devices, self._console = ray, resources, devices, console
-        self._orders, self._turn, self._packages, self._framework = Orders(ray), turn, packages, framework
+        self._orders, self._turn = Orders(ray, data), data.turn
+        self._packages, self._framework = packages, framework
         self._cpus, self._gpus = resources.cpus_per_trial or 1, self._gpus_per_trial()
         self._listed, self._room = 0.0, dict[str, int]()
         self._failures, self._quiet = 0, False

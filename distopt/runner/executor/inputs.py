@@ -6,8 +6,10 @@ returns, are loaded by the driver and pass through Ray's object store.
 
 import hashlib
 import os
+import threading
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from contextvars import copy_context
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -37,11 +39,28 @@ class Order(NamedTuple):
     trusted: bool  # whether the teacher's code may run, which only the driver's signing key can tell
 
 
+class DriverData:
+    """The data sets that this process trains on, for the threads that serve other processes."""
+
+    def __init__(self, turn: threading.Lock) -> None:
+        """Share what `loading.reusing` keeps now; `turn` must be held while the driver's state is used."""
+        self.turn = turn
+        self._context = copy_context()
+
+    def identify(self, config: Mapping[str, Any]) -> str:
+        """Return what configurations with the same data have in common."""
+        return loading.identity(config, configuration.contents)
+
+    def load(self, config: Mapping[str, Any]) -> Any:
+        """Return the data of a located configuration; raises DistoptError."""
+        return self._context.copy().run(loading.loaded, config)
+
+
 class Orders:
     """Prepares orders, and loads each data set once."""
 
-    def __init__(self, ray: Any) -> None:
-        self._ray, self._data = ray, dict[str, Any]()
+    def __init__(self, ray: Any, driver_data: DriverData) -> None:
+        self._ray, self._driver_data, self._data = ray, driver_data, dict[str, Any]()
 
     def of(self, jobs: Sequence[Job]) -> Order:
         """Return the order of some runs; raises DistoptError if their data or code cannot be read."""
@@ -55,8 +74,8 @@ class Orders:
         return Order(configs, list_paths(first), code, [] if readable else [self._stored(first)], trusted)
 
     def _stored(self, config: Mapping[str, Any]) -> Any:
-        key = loading.identity(config, configuration.contents)
-        self._data[key] = self._data.pop(key, None) or self._ray.put(loading.loaded(config))
+        key = self._driver_data.identify(config)
+        self._data[key] = self._data.pop(key, None) or self._ray.put(self._driver_data.load(config))
         self._data = dict([*self._data.items()][-DATASETS:])
         return self._data[key]
 

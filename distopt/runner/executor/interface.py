@@ -16,6 +16,7 @@ from distopt.config.identity import contents
 from distopt.launchers.interface import is_virtual
 from distopt.runner.attempts import Job, Made
 from distopt.runner.core_plan import FEW, CorePlan
+from distopt.runner.executor.inputs import DriverData
 from distopt.runner.executor.local import Machine
 from distopt.runner.executor.scheduler import Backend, Scheduler
 from distopt.runner.finished import History
@@ -61,20 +62,22 @@ class Executor(ExitStack):
         self._backend: Backend
         with ExitStack() as stack:
             stack.enter_context(plugins.frozen())
+            stack.enter_context(reusing(contents))
+            data = DriverData(self._turn)
             if self.remote:
                 from distopt.runner.executor.cluster import connected
 
-                cluster = connected(self._resources, self._configs, self._console, self._turn)
+                cluster = connected(self._resources, self._configs, self._console, data)
                 self._backend = stack.enter_context(cluster)
             elif self._core_plan:
-                self._backend = Machine(self._core_plan.processes, variables=self._core_plan.variables)
+                self._backend = Machine(self._core_plan.processes, data, variables=self._core_plan.variables)
             elif all(map(is_virtual, self._configs)):
                 processes = count_processes(self._resources.processes, self._configs)
-                self._backend = Machine(processes, count_devices(self._configs), list_gpus(self._configs)[0])
+                self._backend = Machine(processes, data, count_devices(self._configs), list_gpus(self._configs)[0])
                 if use := describe_use(self._resources.processes, self._configs):
                     self._console.print(use, markup=False, highlight=False)
             else:  # runs on the wall clock would disturb each other
-                self._backend = Machine(1)
+                self._backend = Machine(1, data)
             self._scheduler = Scheduler(self._backend, self._console)
             stack.callback(self._scheduler.close)
             self.push(stack.pop_all())

@@ -1,6 +1,7 @@
 """From the settings that a search asks for to their runs and scores."""
 
 import gc
+import json
 from collections.abc import Sequence
 from functools import cached_property
 from pathlib import Path
@@ -13,10 +14,12 @@ from rich.console import Console
 from distopt.analysis.goal import Goal, Score
 from distopt.analysis.tuning.tuned import Trial
 from distopt.errors import DistoptError
+from distopt.plugins.sources import compute_once
 from distopt.runner.executor.interface import Interrupted, current
 from distopt.runner.progress import current_progress
 from distopt.runner.sweep import End, Sweep
 from distopt.runs import results
+from distopt.runs.identity import describe_change, find_changes
 from distopt.runs.results import Run
 from distopt.schema.costs import COSTS, TIME
 from distopt.schema.overrides import Overrides
@@ -25,6 +28,8 @@ from distopt.search.tuning.economy import Economy
 from distopt.search.tuning.journal import turn
 from distopt.search.tuning.settings import Settings
 from distopt.search.tuning.trials import Trials, compute_value, open_studies
+
+DECIDE_DATA = ("dataset", "held_out")
 
 
 class Task(NamedTuple):
@@ -35,6 +40,19 @@ class Task(NamedTuple):
     goal: Goal
     search: int = 0
     economy: Economy = Economy()
+
+
+def _require_same_data(run: Run) -> Run:
+    """Return a run; raise DistoptError if an earlier one of this command had the same settings and other data."""
+    contents = {key: content for key, content in run.info["contents"].items() if key.startswith("dataset.")}
+    settings = json.dumps([str(run.folder.parent), *map(run.config.get, DECIDE_DATA)], sort_keys=True)
+    first = compute_once(("data of a search", settings), lambda: contents)
+    if changes := find_changes(first, contents):
+        raise DistoptError(
+            f"{run.folder}: was trained with {describe_change(changes[0], run.config)} than earlier runs of this "
+            "search; let your data function give the same samples at every call, and edit no file while it runs"
+        )
+    return run
 
 
 class Scorer:
@@ -71,7 +89,7 @@ class Scorer:
         for reason in dict.fromkeys(end.reason for end in ends if end.status == "failed"):
             self._print(f"{contender.label}: a run failed: {reason}", "red")
         runs = (self._fresh.pop(end.folder, None) or results.load(end.folder) if end.folder else None for end in ends)
-        scores = [goal.score(run) for run in runs]
+        scores = [goal.score(run and _require_same_data(run)) for run in runs]
         return [tuple(scores[i : i + len(seeds)]) for i in range(0, len(scores), len(seeds))]
 
     def _make(self, sweep: Sweep, configs: Sequence[tuple[str, DictConfig]]) -> list[End]:

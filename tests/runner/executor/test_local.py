@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from distopt.config import compose
 from distopt.runner.attempts import Job, Made
 from distopt.runner.executor.local import Child, work
 from distopt.runs.stops import Cause, Stop
@@ -62,8 +63,8 @@ def test_ctrl_c_during_the_imports_of_a_process_is_left_to_its_parent(monkeypatc
 
     monkeypatch.setattr(multiprocessing.context.SpawnProcess, "start", start_and_interrupt)
     monkeypatch.setattr("distopt.runner.executor.local.work", list_blocked_signals)
-    with closing(Child({})) as child:
-        assert child.make([]).runs == []
+    with closing(Child({}, None)) as child:
+        assert child.make([Job.of("any", compose(["launcher=sim"]))]).runs == []
     assert "Traceback" not in capfd.readouterr().err
 
 

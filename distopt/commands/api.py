@@ -19,7 +19,7 @@ from distopt.runner import run as runner
 from distopt.runner.display import Terminal, WarningsOnly
 from distopt.runs import commands, results
 from distopt.runs.unconverged import list_result_warnings
-from distopt.system import gpus
+from distopt.system import gpus, secrets
 from distopt.trained.run import TrainedRun
 
 if TYPE_CHECKING:
@@ -47,6 +47,7 @@ class Runs(list[TrainedRun]):
         return f"<{len(self)} run{'s' * (len(self) != 1)} of {listed(names, 5)}, in {listed(folders, 1)}>"
 
 
+@secrets.concealed()
 @gpus.withheld()
 @plugins.frozen()
 def run(parts: Sequence[Any], folder: Folder) -> TrainedRun:
@@ -73,6 +74,7 @@ def _train_with_warnings(config: Any) -> TrainedRun:
     return TrainedRun.of(finished, trust_code=True)
 
 
+@secrets.concealed()
 @gpus.withheld()
 @plugins.frozen()
 def sweep(parts: Sequence[Any], folder: Folder, progress: bool) -> Runs:
@@ -105,6 +107,7 @@ def sweep(parts: Sequence[Any], folder: Folder, progress: bool) -> Runs:
     return made
 
 
+@secrets.concealed()
 @gpus.withheld()
 @plugins.frozen()
 def tune(parts: Sequence[Any], folder: Folder, progress: bool) -> "TuningResult":

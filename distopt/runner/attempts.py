@@ -20,10 +20,11 @@ from distopt.runner import run as runner
 from distopt.runner.contents import select_current
 from distopt.runner.finished import History, Past, claim
 from distopt.runs import provenance
-from distopt.runs.environment import conceal_messages
+from distopt.runs.environment import list_secrets
 from distopt.runs.recorder import RESERVED
 from distopt.runs.stops import Cause, Stop
 from distopt.settings import changed, numbers
+from distopt.system import secrets
 from distopt.system.files.lock import Claim, is_free
 from distopt.system.files.rescue import require_writable, retry_write
 from distopt.system.signals import Interrupt
@@ -187,15 +188,17 @@ def _make_way(job: Job, history: History, console: Console) -> None:
         console.print(told, markup=False, soft_wrap=True, highlight=False)
 
 
+@secrets.concealed()
 def carry_out(configs: Sequence[dict[str, Any]], console: Console, said: set[str] | None, interrupt: Interrupt) -> Made:
     """Make runs together; every end but Ctrl-C is a result. If they cannot be made together, each is made alone."""
     started = time.monotonic()
+    for config in configs:  # another process may have checked them
+        secrets.remember(list_secrets(config))
     try:
         runs = retry_write(partial(runner.run_together, configs, console, interrupt=interrupt, said=said))
         return Made(runs, time.monotonic() - started, signalled=interrupt())
     except Exception as error:  # no bug, here or in a library, may end a long sweep
         stop = explain_failure(error)
-        stop = stop._replace(reason=conceal_messages(stop.reason, configs[0]))
     if len(configs) == 1 or interrupt():
         return Made([stop] * len(configs), signalled=interrupt())
     each: list[Run | Past | Stop | None] = []
@@ -216,4 +219,4 @@ def explain_failure(error: Exception) -> Stop:
     else:
         traceback.print_exception(error)
         reason = f"{type(error).__name__}: {error}"
-    return Stop(Cause.FAILURE, reason, is_own=is_own_failure(error))
+    return Stop(Cause.FAILURE, secrets.conceal(reason), is_own=is_own_failure(error))

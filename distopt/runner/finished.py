@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 from distopt.records import ANSWERED, FINISHED
 from distopt.runs import checkpoints
+from distopt.runs.environment import HASHES
 from distopt.runs.recorder import named_after
 from distopt.system.files.lock import Claim, is_free
 from distopt.system.files.untrusted import BROKEN, read_mapping, reason
@@ -20,6 +21,13 @@ class Past(NamedTuple):
     status: str
     code: str  # hash of the code that computed it
     contents: Mapping[str, str] = {}  # of its inputs, see `distopt.runs.identity`
+    environment: Mapping[str, str] = {}  # hashes of its settings from there
+
+    @classmethod
+    def of(cls, folder: Path, info: Mapping[str, Any]) -> "Past":
+        """Return a run by its `run.json`."""
+        contents, environment = dict(info.get("contents") or {}), dict(info.get(HASHES) or {})
+        return cls(folder, str(info.get("status")), info.get("code", ""), contents, environment)
 
 
 class History:
@@ -52,7 +60,7 @@ class History:
     def add(self, folder: Path, info: Mapping[str, Any]) -> None:
         """Add a run by its `run.json`; it counts as finished if it ended by itself and has a summary."""
         status, seconds = info.get("status"), info.get("total_s")
-        past = Past(folder, str(status), info.get("code", ""), dict(info.get("contents") or {}))
+        past = Past.of(folder, info)
         if status not in ANSWERED or not (folder / "summary.json").is_file():
             self._cut[info.get("fingerprint", "")].append(past)
             return
@@ -72,6 +80,11 @@ class History:
     def has(self, fingerprint: str, folder: Path) -> bool:
         """Return whether a folder holds a run of a configuration, however it ended."""
         return any(past.folder == folder for kept in (self._past, self._cut) for past in kept.get(fingerprint, []))
+
+    @property
+    def has_unfinished(self) -> bool:
+        """Whether any run was cut off."""
+        return bool(self._cut)
 
     @property
     def made(self) -> int:

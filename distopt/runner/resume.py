@@ -9,27 +9,30 @@ from omegaconf import DictConfig, OmegaConf
 from rich.console import Console
 
 from distopt import config as configuration
-from distopt import plugins
 from distopt.config.identity import continues, list_adjustable
 from distopt.config.recorded import changes_budget
 from distopt.errors import ResultsError
 from distopt.migrations.settings import is_older
 from distopt.records import COLUMNS, FINISHED, Checkpoint
-from distopt.runner.contents import describe_difference, hash_built, select_current
+from distopt.runner.contents import (
+    describe_changed_value,
+    find_changed_source,
+    find_difference,
+    hash_built,
+    select_current,
+)
 from distopt.runner.extension import count_shared_commits, with_budgets_of
 from distopt.runner.finished import History, Past
 from distopt.runs import checkpoints, trust
 from distopt.runs.checkpoint_plan import plan_checkpoints
 from distopt.runs.code import copies
-from distopt.runs.environment import HASHES, hash_values, list_concealed, read_expressions
+from distopt.runs.environment import list_concealed
 from distopt.runs.growing_table import read_table
 from distopt.runs.identity import (
-    SAMPLES,
     Contents,
     describe_change,
     find_changes,
     hash_files,
-    hash_sources,
     list_paths,
     names_code,
     read_contents,
@@ -44,7 +47,7 @@ from distopt.schema.spelling import spell_remedy
 from distopt.settings import changed, flat
 from distopt.system.files import bundle, formats
 from distopt.system.files.bundle import Bundle
-from distopt.system.files.lock import Lock
+from distopt.system.files.lock import Lock, is_free
 from distopt.system.files.untrusted import BROKEN, is_access_failure, read_mapping, reason
 from distopt.training.plan.experiment import Experiment
 
@@ -82,8 +85,8 @@ def earlier_attempt(config: Mapping[str, Any], console: Console) -> Path | None:
     if same := select_current(resumable, config, code):
         told = f"resuming {same.folder}, which has the same settings; for a new run set name or output"
         console.print(told, markup=False, soft_wrap=True, highlight=False)
-    elif resumable:
-        console.print(explain_new_run(resumable[0], config, code), markup=False, soft_wrap=True, highlight=False)
+    elif told := explain_new_run(config, code):
+        console.print(told, markup=False, soft_wrap=True, highlight=False)
     return same.folder if same else None
 
 
@@ -92,12 +95,12 @@ def _find_named_attempt(config: Mapping[str, Any]) -> Path | None:
     if not unfinished(folder):
         return None
     info, stored = _read(folder)
-    recorded, located = read_contents(folder, stored, info), configuration.located(config)
-    current = hash_files(located) | hash_sources(config)
-    if changes := [key for key in find_changes(recorded, current) if key in current]:
+    code_of(config)  # which imports the user's code, and so finds all of its files
+    past = Past.of(folder, info)._replace(contents=read_contents(folder, stored, info))
+    if key := find_changed_source(past, config):
         resume = spell_remedy("resume", folder)
-        way = f"`distopt run {resume}` continues it with its copy" if names_code(changes[0]) else "restore that"
-        began = f"its unfinished run began with {describe_change(changes[0], config)}"
+        way = f"`distopt run {resume}` continues it with its copy" if names_code(key) else "restore that"
+        began = f"its unfinished run began with {describe_change(key, config)}"
         raise ResultsError(f"name={config['name']}: {began}; {way}, or choose another name")
     return folder if continues(config, stored, list_concealed(info)) else None
 
@@ -109,18 +112,28 @@ def kept_code(config: DictConfig, console: Console) -> dict[str, Bundle]:
     if not isinstance(folder, str) or not (plain.get("trust_code") or trust.is_own(Path(folder))):
         return {}
     found = copies(Path(folder), plain)
-    for name, copy in found.items():
+    for copy in found.values():
         with suppress(*BROKEN):
-            if (file := plugins.file_of(name)) and bundle.of(file[0]).digest != copy.digest:
-                told = f"{file[0].name} has changed; the run continues with its copy in {Path(folder, bundle.FOLDER)}"
+            paths = {} if copy.checksum else {copy.locate(file): source for file, source in copy.files.items()}
+            if edited := next((path for path, source in paths.items() if path.read_bytes() != source), None):
+                told = f"{edited.name} has changed; the run continues with its copy in {Path(folder, bundle.FOLDER)}"
                 console.print(told, markup=False, soft_wrap=True, highlight=False)
     return found
 
 
-def explain_new_run(cut: Past, config: Mapping[str, Any], code: str) -> str:
-    """Return a line about an unfinished run that is not resumed by itself."""
-    line = f"starting a new run, as the unfinished one was computed {describe_difference(cut, config, code)}"
-    return line if cut.code == code else f"{line}; `distopt run {spell_remedy('resume', cut.folder)}` continues it"
+def explain_new_run(config: Mapping[str, Any], code: str) -> str | None:
+    """Return a line about the latest unfinished run with a configuration's settings, which has other inputs."""
+    for folder in sorted(Path(config["output"]).absolute().glob(f"[!.]*/{checkpoints.FOLDER}"), reverse=True):
+        with suppress(ResultsError, *BROKEN):  # a damaged folder is nothing to continue
+            if not (unfinished(folder.parent) and checkpoints.exists(folder.parent) and is_free(folder.parent)):
+                continue
+            info, stored = _read(folder.parent)
+            cut = Past.of(folder.parent, info)
+            if continues(config, stored, list_concealed(info)) and (difference := find_difference(cut, config, code)):
+                line = f"starting a new run, as the unfinished one was computed {difference}"
+                way = f"`distopt run {spell_remedy('resume', cut.folder)}` continues it"
+                return line if cut.code == code else f"{line}; {way}"
+    return None
 
 
 def require_same_inputs(experiment: Experiment) -> None:
@@ -129,28 +142,18 @@ def require_same_inputs(experiment: Experiment) -> None:
     if (folder := find_stored_run(config)) is None:
         return
     try:
-        info = read_mapping(folder / "run.json")
-        recorded, hashes = dict(info.get("contents") or {}), dict(info.get(HASHES) or {})
+        past = Past.of(folder, read_mapping(folder / "run.json"))
     except BROKEN:  # the trace is a CSV file, or its reader says what is wrong
         return
-    for key in find_changes(hashes, hash_values(config, [*hashes])):
-        if affects(key, Affects.FINGERPRINT) and not _is_checked_by_content(key, recorded):
-            expression = read_expressions(config).get(key, "a value")
-            raise ResultsError(f"{folder}: the run began with another value of {key}={expression}; set that again")
-    for key in find_changes(recorded, hash_built(config, experiment.problem.dataset)):
+    if value := describe_changed_value(past, config):
+        raise ResultsError(f"{folder}: the run began with {value}; set that again")
+    for key in find_changes(past.contents, hash_built(config, experiment.problem.dataset)):
         if affects(key, Affects.REPLAY) and not names_code(key):
             if config["resume"]:
                 raise _another_run(folder, describe_change(key, config))
             raise ResultsError(
                 f"{folder}: the run began with {describe_change(key, config)}; restore them to replay it"
             )
-
-
-def _is_checked_by_content(key: str, recorded: Contents) -> bool:
-    """Return whether a setting matters only by the data that it gives, as a path or a data set's token does."""
-    if key in recorded or key == "dataset.root":
-        return True
-    return key.startswith("dataset.arguments.") and SAMPLES in recorded
 
 
 def pick_up(config: Mapping[str, Any], locks: ExitStack) -> Cut:

@@ -22,7 +22,7 @@ from distopt.launchers.saved_state import EngineKind
 from distopt.records import ANSWERED, FINISHED
 from distopt.runner import placement
 from distopt.runner.attempts import Job, Made, attempt, explain_failure
-from distopt.runner.contents import describe_difference
+from distopt.runner.contents import find_difference
 from distopt.runner.core_plan import CorePlan, SimilarRuns, plan_cores
 from distopt.runner.engines import preview_engine
 from distopt.runner.estimate import duration, plan
@@ -201,7 +201,7 @@ class Sweep:
         """Say why a finished run with a job's settings is not reused, if there is one."""
         if outdated := history.list_finished(job.fingerprint, job.folder):
             past = max(reversed(outdated), key=lambda past: past.code == job.code)
-            difference = describe_difference(past, job.plain, job.code)
+            difference = find_difference(past, job.plain, job.code)
             self._say(f"{job.label}: {past.folder.name} was computed {difference}, and is repeated")
 
     def _run_pending(self, pending: Mapping[int, Job], history: History) -> dict[int, End]:
@@ -242,8 +242,8 @@ class Sweep:
     def _resume_job(self, job: Job, history: History) -> Job:
         """Return a job that resumes a run that was cut off, if there is one with a checkpoint, else the same job."""
         if (interrupted := job.find_resumable(history)) is None:
-            if not job.folder and (outdated := history.list_resumable(job.fingerprint)):
-                self._say(f"{job.label}: {explain_new_run(outdated[0], job.plain, job.code)}")
+            if history.has_unfinished and not job.folder and (told := explain_new_run(job.plain, job.code)):
+                self._say(f"{job.label}: {told}")
             return job
         self._say(f"{job.label}: resumes in {interrupted.folder.name}, where it was interrupted")
         return job.continuing(interrupted.folder)

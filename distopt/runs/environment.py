@@ -18,13 +18,15 @@ from distopt import plugins
 from distopt.errors import ConfigError
 from distopt.schema import GROUPS, SETTINGS
 from distopt.settings import changed, flat
+from distopt.system import secrets
 from distopt.system.files.untrusted import reason
 
 KEY, RESOLVER = "from_environment", "oc.env:"
 HASHES = "environment"  # the entry of `run.json` that has `hash_values`
-#: settings that name a folder, a column or a host, which the results show anyway
-PUBLIC = ("name", "launcher.address", "metric", "stop.metric", "evaluate.maximize", "evaluate.minimize")
+#: settings that name a column, which the results show anyway
+PUBLIC = ("metric", "stop.metric", "evaluate.maximize", "evaluate.minimize")
 NO_TEXT = ("arrays", "pictures")  # entries of a page
+_INTERPOLATION = re.compile(r"(\$\{(?:[^{}]|\{[^{}]*\})*\})")
 _UNSET = re.compile(r"Environment variable '(.+?)' not found")
 
 
@@ -34,10 +36,10 @@ def list_entries(unresolved: Mapping[str, Any], resolved: Mapping[str, Any]) -> 
     values = {key: _select(resolved, key) for key in expressions}
     private = [key for key in expressions if is_free_text(key, values[key])]
     direct = [key for key in private if RESOLVER in str(expressions[key])]
-    secrets = [text for key in direct for text in _list_texts(values[key])]
+    texts = [text for key in direct for text in _list_texts(values[key])]
     entries = [*resolved[KEY]]
     for key in private:
-        if any(secret in text for text in _list_texts(values[key]) for secret in secrets):
+        if any(secret in text for text in _list_texts(values[key]) for secret in texts):
             entries.append(f"{key}={json.dumps(expressions[key])}".replace("${", "%{"))
     return [*dict.fromkeys(entries)]
 
@@ -69,24 +71,59 @@ def conceal_config(config: Mapping[str, Any]) -> dict[str, Any]:
 
 def conceal_messages(value: Any, config: Mapping[str, Any], expressions: Mapping[str, Any] | None = None) -> Any:
     """Return nested containers whose sentences have expressions, by default a configuration's, for its values."""
-    replacements: dict[str, str] = {}
-    for key, expression in (read_expressions(config) if expressions is None else expressions).items():
-        replacements |= dict.fromkeys(_list_texts(_select(config, key)), str(expression))
-    if not replacements:
-        return value
-    secrets = "|".join(map(re.escape, sorted(replacements, key=len, reverse=True)))
-    pattern = re.compile(rf"\$\{{[^}}]*\}}|(?<!\w)(?:{secrets})(?!\w)")  # an expression stays as it is
+    replacements = list_secrets(config, expressions)
 
     def conceal(text: str) -> str:
-        return pattern.sub(lambda hit: replacements.get(hit[0], hit[0]), text) if " " in text else text
+        return secrets.replace_values(text, replacements) if " " in text else text
 
-    return map_texts(value, conceal)
+    return map_texts(value, conceal) if replacements else value
+
+
+def list_secrets(config: Mapping[str, Any], expressions: Mapping[str, Any] | None = None) -> dict[str, str]:
+    """Return expressions by their values: those of whole settings, and of each variable within them.
+
+    Left out is what `output` has, since a command must say where its results are.
+    """
+    found: dict[str, str] = {}
+    for key, expression in (read_expressions(config) if expressions is None else expressions).items():
+        found |= _pair_values(expression, _select(config, key))
+    output = str(config.get("output"))
+    return secrets.add_encodings({value: expression for value, expression in found.items() if value not in output})
+
+
+def _pair_values(expression: Any, value: Any) -> dict[str, str]:
+    """Return the interpolations of a setting by their values. These need no variables, which other nodes lack."""
+    if isinstance(expression, Mapping) and isinstance(value, Mapping):
+        expression, value = [*expression.values()], [value.get(key) for key in expression]
+    if isinstance(expression, list) and isinstance(value, list):
+        return {
+            text: each for pair in zip(expression, value, strict=False) for text, each in _pair_values(*pair).items()
+        }
+    parts = _INTERPOLATION.split(str(expression))
+    if len(parts) == 1:
+        return {}
+    found = dict.fromkeys(_list_texts(value), str(expression))
+    if isinstance(value, str) and (match := re.fullmatch("(.*)".join(map(re.escape, parts[::2])), value, re.DOTALL)):
+        found |= {text: part for text, part in zip(match.groups(), parts[1::2], strict=True) if RESOLVER in part}
+    return found
+
+
+def is_way_to_data(key: str) -> bool:
+    """Return whether a setting's value from the environment matters only by the samples that it gives."""
+    return key == "dataset.root" or key.startswith("dataset.arguments.")
+
+
+def conceal_ways_to_data(config: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a configuration that is the same with a renewed token, or with its data in another folder."""
+    ways = {key: expression for key, expression in read_expressions(config).items() if is_way_to_data(key)}
+    return changed(config, ways) if ways else dict(config)
 
 
 def hash_values(config: Mapping[str, Any], keys: Sequence[str] | None = None) -> dict[str, str]:
     """Return short hashes of some values of a configuration, by default of those that came from the environment."""
     keys = [*read_expressions(config)] if keys is None else keys
-    return {key: hash_value(_select(config, key)) for key in keys}
+    decisive = conceal_ways_to_data(config)
+    return {key: hash_value(_select(decisive, key)) for key in keys}
 
 
 def hash_value(value: Any) -> str:

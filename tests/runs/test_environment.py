@@ -1,6 +1,7 @@
 """Text from the environment is in no file that a command writes, and is read again where a run needs it."""
 
 import json
+import traceback
 from pathlib import Path
 
 import numpy as np
@@ -12,6 +13,8 @@ from distopt.config import compose, validate
 from distopt.errors import ConfigError, ResultsError
 from distopt.runs import checkpoints
 from distopt.runs.environment import conceal_config
+from distopt.system import secrets
+from distopt.system.files.untrusted import LONGEST
 
 SECRET = "zq7secret"
 CODE = """
@@ -21,6 +24,8 @@ from flax import linen as nn
 def data(token, header=None):
     if token.endswith("expired"):
         raise OSError(f"the server refuses {token} now")
+    if "@" in token:
+        raise OSError("." * int(header or 0) + f" the password {token.split(':')[2].split('@')[0]} is wrong")
     x = np.random.default_rng(token.endswith("other data")).normal(size=(60, 2)).astype("f")
     return [(row, int(row[0] > 0)) for row in x]
 
@@ -88,13 +93,84 @@ def test_a_message_of_the_users_code_is_concealed(monkeypatch, capsys):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("command", ["run", "run -m seed=0,1", "tune", "advise", "predict"])
+@pytest.mark.parametrize("padding", [0, LONGEST - 20])
+def test_no_command_prints_a_password_within_an_address_or_a_part_of_it(capsys, command, padding):
+    token = "dataset.token=db://reader:${oc.env:TOKEN}@host"
+    words = [word for word in TASK if command != "advise" or word.startswith(("dataset", "workers"))]
+    assert main([*command.split(), *words, "model=logistic", token, f"dataset.header={padding}"]) == 1
+    printed = " ".join("".join(capsys.readouterr()).split())
+    assert "the password ${oc" in printed
+    assert "zq7s" not in printed
+    assert list_holders() == []
+
+
+@pytest.mark.slow
+def test_a_traceback_in_python_has_no_secret(monkeypatch):
+    monkeypatch.setenv("TOKEN", f"{SECRET}-expired")
+    with pytest.raises(ConfigError) as raised:
+        distopt.run(TASK, TOKEN)
+    printed = "".join(traceback.format_exception(raised.value))
+    assert "refuses ${oc.env:TOKEN} now" in printed
+    assert "zq7s" not in printed
+
+
+def test_an_unforeseen_error_and_its_cause_have_no_secret():
+    @secrets.concealed()
+    def fail():
+        secrets.remember({SECRET: "${X}"})
+        raise RuntimeError(f"key {SECRET}") from FileNotFoundError(2, "missing", f"/{SECRET}")
+
+    with pytest.raises(RuntimeError) as raised:
+        fail()
+    assert (str(raised.value), str(raised.value.__cause__)) == ("key ${X}", "[Errno 2] missing: '/${X}'")
+    assert secrets.conceal(SECRET) == SECRET, "the next command has its own"
+
+
+@pytest.mark.slow
+def test_a_name_is_concealed_and_resumes_without_its_variable(monkeypatch, capsys):
+    monkeypatch.setenv("JOB", "zq7second")
+    words = [*TASK, "model=logistic", "dataset.token=public", "name=job-${oc.env:JOB}", "checkpoint.every=3"]
+    assert main(["run", *words]) == 0
+    assert "zq7s" not in "".join(capsys.readouterr())
+    assert list_holders() == []
+    Path("results/job-zq7second/summary.json").unlink()
+    monkeypatch.delenv("JOB")
+    assert distopt.run(resume="results/job-zq7second").info["resumed"]
+
+
+@pytest.mark.parametrize(
+    ("value", "message", "result"),
+    [
+        ("1", "update 1 of 10", "update 1 of 10"),
+        ("20270109", "on 20270109", "on 20270109"),
+        ("train", "train loss", "train loss"),
+        ("validation", "no validation, no validations", "no ${X}, no validations"),
+        ("a+b/c=", "?key=a%2Bb%2Fc%3D&a+b/c=x", "?key=${X}&${X}x"),
+    ],
+)
+def test_short_values_garble_no_text(value, message, result):
+    assert secrets.replace_values(message, secrets.add_encodings({value: "${X}"})) == result
+
+
+@pytest.mark.slow
+def test_a_word_and_the_output_stay_in_the_results(monkeypatch, capsys):
+    monkeypatch.setenv("TOKEN", "validation")
+    monkeypatch.setenv("SCRATCH", "scratch/17")
+    assert main(["run", *TASK, *TOKEN, "dataset.header=${oc.env:SCRATCH}/x", "output=${oc.env:SCRATCH}/out"]) == 0
+    printed = capsys.readouterr().out
+    assert "validation" in printed
+    assert "scratch/17/out" in printed
+
+
+@pytest.mark.slow
 def test_resuming_reads_the_variable_again_and_checks_the_data(monkeypatch):
     whole = interrupt(TOKEN)
     monkeypatch.delenv("TOKEN")
     with pytest.raises(ConfigError, match=r"dataset\.arguments\.token: .* variable TOKEN, which is not set"):
         distopt.run(resume=whole.folder)
     assert distopt.load(whole.folder).predict(np.ones((1, 2), "f")).shape == (1,)
-    monkeypatch.setenv("TOKEN", "other data")
+    monkeypatch.setenv("TOKEN", "for other data")
     with pytest.raises(ResultsError, match="other data from"):
         distopt.run(resume=whole.folder)
     monkeypatch.setenv("TOKEN", "zq7second")
@@ -147,7 +223,7 @@ def test_a_path_from_the_environment_trains_resumes_and_predicts(monkeypatch):
     assert list_holders() == []
 
 
-def test_a_run_remembers_the_cluster_that_the_environment_named(monkeypatch):
+def test_the_address_of_a_cluster_is_concealed_too(monkeypatch):
     monkeypatch.setenv("RAY_ADDRESS", "127.0.0.1:1")
     stored = conceal_config(validate(compose([])))
-    assert (stored["launcher"]["address"], stored["from_environment"]) == ("127.0.0.1:1", [])
+    assert (stored["launcher"]["address"], stored["from_environment"]) == ("${oc.env:RAY_ADDRESS,null}", [])

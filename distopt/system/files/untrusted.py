@@ -21,6 +21,7 @@ import yaml
 from rich import filesize
 
 from distopt.schema import VERSION_KEYS
+from distopt.system import secrets
 from distopt.system.files import memory
 from distopt.system.files.encodings import decoded
 
@@ -61,7 +62,7 @@ def reason(error: BaseException) -> str:
     if isinstance(error, yaml.MarkedYAMLError) and error.problem_mark:
         return f"line {error.problem_mark.line + 1}: {error.problem}"
     words = (isinstance(error, OSError) and error.strerror) or str(error).strip() or type(error).__name__
-    line = words.splitlines()[0]
+    line = secrets.conceal(words).splitlines()[0]  # before a secret is cut in two
     return line if len(line) <= LONGEST else f"{line[:LONGEST]} ..."
 
 

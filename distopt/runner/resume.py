@@ -85,8 +85,8 @@ def earlier_attempt(config: Mapping[str, Any], console: Console) -> Path | None:
     if same := select_current(resumable, config, code):
         told = f"resuming {same.folder}, which has the same settings; for a new run set name or output"
         console.print(told, markup=False, soft_wrap=True, highlight=False)
-    elif told := explain_new_run(config, code):
-        console.print(told, markup=False, soft_wrap=True, highlight=False)
+    elif explanation := explain_new_run(config, code):
+        console.print(explanation, markup=False, soft_wrap=True, highlight=False)
     return same.folder if same else None
 
 

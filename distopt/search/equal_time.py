@@ -88,7 +88,7 @@ def _predict_time(config: Config) -> float | None:
 
 def _run_pilot(config: DictConfig, carry_out: CarryOut) -> float | None:
     """Return the same of real workers. A repeated sweep finds this run finished, and so gets the same time."""
-    changes = {"seed": 0, "name": None, "trackers": [], "output": str(Path(config.output, PILOTS))}
+    changes: dict[str, Any] = {"seed": 0, "name": None, "trackers": [], "output": str(Path(config.output, PILOTS))}
     pilot: Any = OmegaConf.merge(config, changes)
     (end,) = carry_out([("the pilot run, whose time all runs get", pilot)])
     if end.status in ("interrupted", NOT_STARTED):

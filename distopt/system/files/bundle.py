@@ -121,8 +121,8 @@ def _find_root(module: str) -> Path | None:
         return None
     if spec is None:
         return None
-    places = spec.submodule_search_locations or ([spec.origin] if spec.has_location else [])
-    paths = (Path(os.path.abspath(str(place))) for place in places)
+    places = spec.submodule_search_locations or ([str(spec.origin)] if spec.has_location else [])
+    paths = (Path(os.path.abspath(place)) for place in places)
     return next((path.parent for path in paths if not installed(path)), None)
 
 

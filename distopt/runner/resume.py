@@ -1,6 +1,6 @@
 """Resumes a run that was cut off: in its folder, from its last sound checkpoint, else from its start."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -85,7 +85,7 @@ def earlier_attempt(config: Mapping[str, Any], console: Console) -> Path | None:
     if same := select_current(resumable, config, code):
         told = f"resuming {same.folder}, which has the same settings; for a new run set name or output"
         console.print(told, markup=False, soft_wrap=True, highlight=False)
-    elif explanation := explain_new_run(config, code):
+    elif explanation := explain_new_run(_list_with_checkpoints(config["output"]), config, code):
         console.print(explanation, markup=False, soft_wrap=True, highlight=False)
     return same.folder if same else None
 
@@ -121,19 +121,24 @@ def kept_code(config: DictConfig, console: Console) -> dict[str, Bundle]:
     return found
 
 
-def explain_new_run(config: Mapping[str, Any], code: str) -> str | None:
-    """Return a line about the latest unfinished run with a configuration's settings, which has other inputs."""
-    for folder in sorted(Path(config["output"]).absolute().glob(f"[!.]*/{checkpoints.FOLDER}"), reverse=True):
+def explain_new_run(folders: Iterable[Path], config: Mapping[str, Any], code: str) -> str | None:
+    """Return a line about the first of some runs that could be resumed with these settings, but has other inputs."""
+    for folder in folders:
         with suppress(ResultsError, *BROKEN):  # a damaged folder is nothing to continue
-            if not (unfinished(folder.parent) and checkpoints.exists(folder.parent) and is_free(folder.parent)):
+            if not (unfinished(folder) and checkpoints.exists(folder) and is_free(folder)):
                 continue
-            info, stored = _read(folder.parent)
-            cut = Past.of(folder.parent, info)
+            info, stored = _read(folder)
+            cut = Past.of(folder, info)
             if continues(config, stored, list_concealed(info)) and (difference := find_difference(cut, config, code)):
                 line = f"starting a new run, as the unfinished one was computed {difference}"
-                way = f"`distopt run {spell_remedy('resume', cut.folder)}` continues it"
+                way = f"`distopt run {spell_remedy('resume', folder)}` continues it"
                 return line if cut.code == code else f"{line}; {way}"
     return None
+
+
+def _list_with_checkpoints(output: str) -> list[Path]:
+    """Return the runs that have a folder for checkpoints, the latest first."""
+    return sorted((each.parent for each in Path(output).absolute().glob(f"[!.]*/{checkpoints.FOLDER}")), reverse=True)
 
 
 def require_same_inputs(experiment: Experiment) -> None:

@@ -155,7 +155,7 @@ def read_models(folder, threads=None):
 @pytest.mark.slow
 def test_a_sweep_has_the_same_bits_in_the_driver_and_in_other_processes(threaded_sums, tmp_path, monkeypatch):
     started, start = [], Child.__init__
-    monkeypatch.setattr(Child, "__init__", lambda self, variables: started.append(variables) or start(self, variables))
+    monkeypatch.setattr(Child, "__init__", lambda self, *given: started.append(given) or start(self, *given))
     for asked in (1, None):
         runs = combine([*threaded_sums, "optimizer=agn", "batch_size=16,32", f"output={tmp_path}/{asked}"])
         sweep([(run.words[-1], run.config) for run in runs], Resources(asked), Console(width=1000))

@@ -150,8 +150,9 @@ def test_an_edit_that_this_process_has_not_imported_does_not_count():
     assert distopt.sweep(TASK)[0].folder == first[0].folder
 
 
-def test_a_new_run_beside_a_stopped_one_names_the_edited_file(capsys):
-    words = f"run {SHORT} model=logistic dataset.file=rows.csv checkpoint.every=3".split()
+@pytest.mark.parametrize("command", ["run", "run -m"])
+def test_a_new_run_beside_a_stopped_one_names_the_edited_file(capsys, command):
+    words = f"{command} {SHORT} model=logistic dataset.file=rows.csv checkpoint.every=3".split()
     for modulus in (7, 5):
         Path("rows.csv").write_text("a,label\n" + "".join(f"{i % modulus},{i % 2}\n" for i in range(60)))
         assert main(words) == 0

@@ -47,7 +47,7 @@ class History:
         runs = "[!.]*" if fingerprint is None else f"[!.]*-{named_after(fingerprint)}*"
         self._past: dict[str, list[Past]] = defaultdict(list)
         self._cut: dict[str, list[Past]] = defaultdict(list)
-        self._cut_by_workload: dict[str, list[Past]] = defaultdict(list)
+        self._cut_by_seed: dict[int | None, list[Past]] = defaultdict(list)
         self._seconds: dict[str, list[float]] = defaultdict(list)
         paths = {path for output in set(outputs) for path in Path(output).glob(f"{runs}/run.json")}
         if named and (named / "run.json").is_file():
@@ -64,7 +64,7 @@ class History:
         past = Past.of(folder, info)
         if status not in ANSWERED or not (folder / "summary.json").is_file():
             self._cut[info.get("fingerprint", "")].append(past)
-            self._cut_by_workload[info.get("workload", "")].append(past)
+            self._cut_by_seed[info.get("seed")].append(past)
             return
         self._past[info.get("fingerprint", "")].append(past)
         if status in FINISHED and seconds is not None:
@@ -83,9 +83,9 @@ class History:
         """Return whether a folder holds a run of a configuration, however it ended."""
         return any(past.folder == folder for kept in (self._past, self._cut) for past in kept.get(fingerprint, []))
 
-    def list_cut(self, workload: str) -> list[Past]:
-        """Return the runs of an amount of work that were cut off, whatever their other settings; the latest last."""
-        return self._cut_by_workload.get(workload, [])
+    def list_cut(self, seed: int) -> list[Past]:
+        """Return the runs of a seed that were cut off, whatever their other settings; the latest last."""
+        return self._cut_by_seed.get(seed, [])
 
     @property
     def made(self) -> int:

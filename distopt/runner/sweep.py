@@ -242,7 +242,7 @@ class Sweep:
     def _resume_job(self, job: Job, history: History) -> Job:
         """Return a job that resumes a run that was cut off, if there is one with a checkpoint, else the same job."""
         if (interrupted := job.find_resumable(history)) is None:
-            stopped = history.list_resumable(job.fingerprint) or history.list_cut(job.workload)[-1:]
+            stopped = history.list_resumable(job.fingerprint) or history.list_cut(job.plain["seed"])[-1:]
             if not job.folder and (told := explain_new_run([past.folder for past in stopped], job.plain, job.code)):
                 self._say(f"{job.label}: {told}")
             return job

@@ -109,13 +109,13 @@ def test_functions_closures_and_optax_objects_are_swept_and_replayed():
 
 
 @pytest.mark.slow
-def test_a_function_that_another_python_has_pickled_is_refused_and_kept(capsys):
+def test_a_function_that_another_python_has_pickled_is_replayed_from_its_source(capsys):
     run = distopt.run(BOOTH, SGD, optimizer=lambda: scaled())
     record = json.loads((run.folder / "run.json").read_text())
     record["versions"]["python"] = "3.11.7"
     (run.folder / "run.json").write_text(json.dumps(record))
-    assert main(["replay", str(run.folder), "--trust-code"]) != 0
-    assert "is stored as bytecode of Python 3.11.7" in capsys.readouterr().err
+    assert main(["replay", str(run.folder), "--trust-code"]) == 0
+    assert "identical" in capsys.readouterr().out
     assert list(run.folder.glob("code/*.pickle"))
     assert distopt.load(run.folder).evals.equals(run.evals)
 

@@ -191,7 +191,7 @@ def test_large_data_are_read_on_demand(monkeypatch):
     monkeypatch.setattr(scan, "LARGE", 1000)
     monkeypatch.setattr(Noisy, "reads", 0)
     data = loaded(Noisy("none", 2000))
-    assert Noisy.reads < 100
+    assert Noisy.reads < 100 + min(scan.HASHED)
     assert in_memory(data.train[:1]) == 0
     kept = loaded(Noisy("none", 2000), "dataset.resident=true")
     assert (kept.content, kept.on_demand) == (data.content, False)

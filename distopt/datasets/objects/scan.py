@@ -17,7 +17,7 @@ from distopt.system.files.untrusted import need
 from distopt.tasks.fields import Field
 
 LARGE = 256 << 20  # bytes of samples beyond which they are read on demand
-HASHED = 256, 16_384  # the least and the most samples that stand for a data set that is not read whole
+HASHED = 256, 16_384  # the least and the most samples that stand for a large data set
 SEQUENCE = 2  # axes of a field that may be padded, at most; images must have one size
 
 
@@ -63,13 +63,12 @@ class _Scan:
         self._on_demand = fresh if probe.random else streams
         self._kept: dict[Field, list[np.ndarray]] = {it.field: [] for it in self.collators}
         self._names = {it: self._listed(it) if self._on_demand and self._large else [] for it in named}
-        self._hashes_all = spec.hashes_widely or not self._large
-        self._is_hashed = self._on_demand and probe.repeatable and self._hashes_all and spec.settles_doubts
+        self._is_hashed = self._on_demand and probe.repeatable and not self._large and spec.settles_doubts
         self._hashes: list[str] = []  # of the samples that are read, and not kept
         even = all(len(lengths) < 2 for lengths in self._lengths.values())
         if not (self._on_demand and self._large and even and all(self._names.values())):
             self._read(each, seeded=probe.random and (fresh or not changed))
-        elif self._is_hashed:
+        if self._large and probe.repeatable and spec.hashes_widely:  # the same whether it is kept or not
             self._hash_spread(each)
 
     def _hash_spread(self, each: int) -> None:
@@ -131,7 +130,7 @@ class _Scan:
         fixed = [array for field, array in names.items() if field.path not in self._probe.varying]
         hashed = [
             np.array([self._source.size]),
-            *(reader.example if self._on_demand or not self._hashes_all else arrays),
+            *(reader.example if self._on_demand or self._large else arrays),
             *fixed,
         ]
         if self._hashes:

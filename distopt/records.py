@@ -61,6 +61,8 @@ ANALYTIC = ("beale", "booth", "rosenbrock", "quadratic")
 BYTES = 256
 PADDING = -1  # fills up the tokens of a text that is classified
 """The vocabulary of a text whose tokens are its bytes."""
+GRADIENT_NORM = "gradient_norm"
+"""The column of a language model's commits with the mean norm of the window's gradients, before clipping."""
 SHOWN = "sample.txt"
 """The file in a run's folder with what the task shows of the final center."""
 Better = Literal["higher", "lower"]

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from distopt.schema import SAMPLE_BUDGETS
+from distopt.schema.run import GLOBAL_BATCH
 
 Settings = Mapping[str, str]
 CLOCK = "clock"  # virtual or wall
@@ -38,6 +39,8 @@ class Setup(NamedTuple):
         idle = budgets[1:]
         if self.settings.get("dataset.name") == "none":
             idle += ["epochs", "batch_size", "evaluate.samples"]
+        if GLOBAL_BATCH in self.settings:
+            idle.append("batch_size")
         if "clients.epochs" in self.settings:
             idle.append("optimizer.window")
         if self.is_alone:

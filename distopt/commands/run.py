@@ -45,7 +45,7 @@ the settings that most runs need:
   model=cnn                 the model, or your own as model=./model.py:Net
   dataset=mnist             the data, or your own as dataset.file=PATH
   epochs=10                 the budget of all workers together; or steps=N, tokens=N, stop.seconds=S
-  batch_size=64             samples in one local step
+  batch_size=64             samples in one local step; global_batch_size=256 is divided among the workers instead
   launcher=sim              simulate the workers, instead of starting processes on Ray
   cluster=wan               the simulated network and step times
   metric=loss               what a sweep ranks by: the final value, or with target=0.5 the time to that

@@ -17,6 +17,7 @@ from distopt.runs import environment
 from distopt.schema import GROUPS, SETTINGS
 from distopt.schema.choices import descriptions, read_default_choices, read_defaults, read_presets
 from distopt.schema.request import OWN_MODEL, REQUEST
+from distopt.schema.run import GLOBAL_BATCH
 from distopt.schema.simulated import is_simulated
 from distopt.schema.spelling import spell_override
 from distopt.settings import changed, flat
@@ -34,6 +35,8 @@ def spell_configuration(config: Mapping[str, Any], searched: Collection[str] = (
         usual = read_defaults("cluster", read_default_choices()["cluster"])
         values = flat(stored)
         stored = changed(stored, {key: usual[key] for key in usual if key in values and is_simulated(key, values[key])})
+    if stored.get(GLOBAL_BATCH):
+        del stored["batch_size"]
     choices = _find_choices(stored)
     defaults = _compose_defaults(stored, choices)
     own_places = tuple(f"{_locate_choice(key)}." for key, name in choices.items() if not _is_packaged(key, name))

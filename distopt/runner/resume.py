@@ -150,7 +150,8 @@ def require_same_inputs(experiment: Experiment) -> None:
         past = Past.of(folder, read_mapping(folder / "run.json"))
     except BROKEN:  # the trace is a CSV file, or its reader says what is wrong
         return
-    if value := describe_changed_value(past, config):
+    unreplayed = [key for key in past.environment if not affects(key, Affects.REPLAY)]
+    if value := describe_changed_value(past, config, list_adjustable(config) if config["resume"] else unreplayed):
         raise ResultsError(f"{folder}: the run began with {value}; set that again")
     for key in find_changes(past.contents, hash_built(config, experiment.problem.dataset)):
         if affects(key, Affects.REPLAY) and not names_code(key):

@@ -205,7 +205,7 @@ class _Rules:
         asked = gradient if self.takes != "local" else None
         window = Window(start, end, jnp.array(WINDOW, jnp.int32), asked, local, key, center, jnp.float32(step))
         number = jnp.array(seed[0] + 1, jnp.int32) if self.kind == "periodic" else None
-        return window._replace(rate=jnp.float32(0.1), number=number)
+        return window._replace(rate=jnp.float32(0.1), number=number, worker=jnp.int32(seed[1]), workers=WORKERS)
 
     def _fold(self, commits: Commits) -> Any:
         """Apply an update and return its replies."""

@@ -22,6 +22,7 @@ from distopt.runs.results import Run
 from distopt.schema import BUDGETS, Affects, affects, find_idle
 from distopt.schema.choices import read_titles
 from distopt.schema.request import REQUEST
+from distopt.schema.run import GLOBAL_BATCH
 from distopt.schema.titles import PARTITION, TITLED, find_title, list_titled_keys, title_setting
 from distopt.settings import flat
 
@@ -30,7 +31,7 @@ INNER, FACTORY = "local.name", "dataset.factory"
 #: named also at their defaults, in this order
 BASIC = (
     *("dataset.name", PARTITION, "model.name", "workers", "cluster.name"),
-    *(INNER, "batch_size", "optimizer.window", *BUDGETS),
+    *(INNER, "batch_size", GLOBAL_BATCH, "optimizer.window", *BUDGETS),
 )
 #: told by the labels, by the clock, and in place of the name of the data
 TOLD_OTHERWISE = (OPTIMIZER, "launcher.name", FACTORY)

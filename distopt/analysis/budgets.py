@@ -23,8 +23,8 @@ CHEAP = 1e12  # floating-point operations of a run: about a minute on one core
 
 
 def is_undertrained(run: Run) -> bool:
-    """Return whether its budget ended a run that was still improving."""
-    return is_improving(run) and bool(find_exhausted_budget(run))
+    """Return whether its budget ended a run that was still improving. A budget in tokens is part of the question."""
+    return not run.config.get("tokens") and is_improving(run) and bool(find_exhausted_budget(run))
 
 
 def suggest_longer_sweep(runs: Sequence[Run]) -> str | None:

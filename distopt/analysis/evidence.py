@@ -11,9 +11,10 @@ from typing import NamedTuple
 
 import numpy as np
 
-from distopt.analysis.verdicts import Gap, Verdict, judge_differences, penalize_misses
+from distopt.analysis.verdicts import Gap, Verdict, judge_differences, judge_few_differences, penalize_misses
 from distopt.metrics import efficiency, tiers
 from distopt.metrics.statistics import (
+    FEWEST,
     ROUNDING,
     UNKNOWN,
     Array,
@@ -27,6 +28,7 @@ from distopt.metrics.statistics import (
 LUCK = math.log(1.24)  # by which the search alone may lengthen a method's time, as a logarithm
 MARGIN = 1.25  # ratio within which two times are level
 TIER = 1.1  # ratio of the times in one tier; evaluations are 7 % apart
+SAME_TIME = 0.005  # share by which a time is "1.00 times as long"
 INSTANT_S = float(np.finfo(np.float32).eps)  # stands for 0, which has no logarithm
 SMALL = 0.01  # share of a final value that the margin of level does not exceed
 
@@ -54,6 +56,7 @@ class Estimate(NamedTuple):
     bound: float = math.nan  # after a miss, a time that the true one exceeds
     tier_limit: float = -math.inf  # the highest cost in a tier that this entry opens
     tie_break: tuple[float, ...] = ()
+    resolution: float = 0.0  # a smaller difference rounds to nothing in tables and sentences
 
     @property
     def order(self) -> tuple[float, ...]:
@@ -67,7 +70,9 @@ class Estimate(NamedTuple):
 
     def equals(self, other: "Estimate") -> bool:
         """Return whether two estimates differ by rounding at most."""
-        return self.demotion == other.demotion and math.isclose(self.cost, other.cost, rel_tol=ROUNDING)
+        resolution = min(self.resolution, other.resolution)
+        is_close = math.isclose(self.cost, other.cost, rel_tol=ROUNDING, abs_tol=resolution)
+        return self.demotion == other.demotion and is_close
 
 
 class Times(NamedTuple):
@@ -162,7 +167,7 @@ class PooledTimes(NamedTuple):
         cost = math.inf if math.isnan(mean_s) else mean_s
         estimate = Estimate(UNKNOWN, cost, self.misses, tier_limit=TIER * cost)
         if not self.misses:
-            return estimate._replace(interval=_average_logarithms(self.log_medians))
+            return estimate._replace(interval=_average_logarithms(self.log_medians), resolution=SAME_TIME * cost)
         return estimate._replace(
             interval=UNKNOWN._replace(value=cost if self.missed_share < 0.5 else math.inf),
             setback=Setback.PARTLY_MISSED if self.missed_share < 1 else Setback.MISSED,
@@ -194,7 +199,7 @@ class Finals(NamedTuple):
 
     by_search: Sequence[BySeed]
     sign: int  # turns a value into a cost
-    luck: float | None = None  # by which a search may miss its method's best value; None: there was no search
+    luck: float | None = None  # what its search's best setting could still gain; None: there was no search
     setback: Setback | None = None  # by how the runs ended
 
     @property
@@ -214,24 +219,34 @@ class Finals(NamedTuple):
         if math.isinf(cost):
             return Estimate(mean, cost, demotion=2, setback=Setback.NO_RESULT)
         worst = max(self.sign * value for value in values)
-        return Estimate(mean, cost, demotion=1 if self.setback else 0, setback=self.setback, tier_limit=worst)
+        estimate = Estimate(mean, cost, demotion=1 if self.setback else 0, setback=self.setback, tier_limit=worst)
+        return estimate._replace(resolution=_measure_last_digit(mean) / 2)
 
     def compare(self, leader: "Finals") -> Gap:
-        """Return the paired difference. Only the leader sets luck and margin, so that no bad run widens them."""
+        """Return the paired difference. Only the leader sets the margin, so that no bad run widens it."""
         mean, leader_mean = self.estimate().interval.value, leader.estimate().interval.value
         if self is leader or not math.isfinite(leader_mean):
             return Gap()
         if not math.isfinite(mean):
             return judge_differences(np.full(sum(map(len, leader.by_search)), np.inf), 0.0, 0.0)
-        pairs = _pair_runs(self.by_search, leader.by_search).values()
-        differences = np.array([self.sign * (value - leader_value) for value, leader_value in pairs])
+        pairs = self.subtract_costs(leader)
+        differences = np.array(list(pairs.values()))
         margin = choose_margin(leader_mean)
-        luck = ROUNDING * abs(leader_mean) if leader.luck is None else max(leader.luck, margin)
-        gap = judge_differences(differences, luck, margin)
+        luck = ROUNDING * abs(leader_mean) if leader.luck is None else margin + self.average_luck(leader)
+        gap = judge_final_differences(differences, luck, margin)
         if gap.verdict is Verdict.LEVEL and abs(differences.mean()) >= margin:  # a rank test overlooks a few collapses
             gap = gap._replace(verdict=Verdict.OPEN)
         paired = subtract_paired(self.units, leader.units)
         return gap._replace(interval=paired if pairs else UNKNOWN._replace(value=mean - leader_mean), margin=margin)
+
+    def average_luck(self, other: "Finals") -> float:
+        """Return what a search could still gain. Each has few repeated trials to tell that, so both count."""
+        return ((self.luck or 0.0) + (other.luck or 0.0)) / 2
+
+    def subtract_costs(self, other: "Finals") -> dict[tuple[int, int], float]:
+        """Return by how much it is worse than another, by search and common seed."""
+        pairs = _pair_runs(self.by_search, other.by_search)
+        return {run: self.sign * (value - of_other) for run, (value, of_other) in pairs.items()}
 
     def judge(self, reference: "Finals") -> str | None:
         """Return the verdict against any other contender, of which it may also be ahead; None with too few seeds."""
@@ -242,6 +257,13 @@ class Finals(NamedTuple):
         return str(Verdict.AHEAD if is_better and gap.verdict is Verdict.BEHIND else gap.verdict)
 
 
+def judge_final_differences(differences: Array, luck: float, margin: float) -> Gap:
+    """Return the verdict on differences of final values, for which three seeds may suffice."""
+    if differences.size < FEWEST:
+        return judge_few_differences(differences, luck, least_noise=margin / 4)
+    return judge_differences(differences, luck, margin)
+
+
 def choose_margin(value: float) -> float:
     """Return the largest round number, such as 0.001, 0.002 or 0.005, that is a `SMALL` share of a value at most."""
     if not value:
@@ -249,6 +271,12 @@ def choose_margin(value: float) -> float:
     most = Decimal(f"{SMALL * abs(value):.6g}")
     round_numbers = [Decimal(digit).scaleb(most.adjusted()) for digit in (1, 2, 5)]
     return float(max(number for number in round_numbers if number <= most))
+
+
+def _measure_last_digit(mean: Interval) -> float:
+    """Return the unit of a mean's fourth digit, or of the second digit of its interval if that is larger."""
+    sizes = [abs(mean.value) / 1000, (mean.high - mean.low) / 20]
+    return max((10.0 ** math.floor(math.log10(size)) for size in sizes if size > 0), default=0.0)
 
 
 def divide_medians(above: BySeed, below: BySeed) -> Interval:

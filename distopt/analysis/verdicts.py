@@ -67,6 +67,12 @@ def judge_differences(differences: Array, luck: float, margin: float, lead: floa
     return gap
 
 
+def judge_few_differences(differences: Array, luck: float, least_noise: float) -> Gap:
+    """Return the verdict on too few seeds for `judge_differences`: behind, if the gap is far beyond their noise."""
+    is_behind = looks.compute_early_p_value(differences, luck, least_noise) <= looks.EARLY_LEVEL
+    return Gap(Verdict.BEHIND) if is_behind else Gap()
+
+
 def _test_differences(differences: Array, luck: float, margin: float, lead: float) -> Gap:
     p_value = looks.compute_p_value(differences, luck)
     if p_value <= looks.LEVEL:

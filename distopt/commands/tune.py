@@ -22,9 +22,9 @@ TRAINS = True
 HELP = "tune the hyperparameters of several optimizers with equal trial budgets, and compare them"
 ABOUT = """\
 settings of the tuning, anywhere among the overrides:
-  trials=60         the most settings to try for each optimizer, starting with its defaults
-  seeds=2           seeds for each trial; a close choice gets up to three times as many
-  final_seeds=6     exactly so many new seeds report the chosen settings; default: 6, and up to 48 for open rivals
+  trials=30         the most settings to try for each optimizer; default: 20, and 60 with a target
+  seeds=2           seeds for each trial, and more for a close choice; default: 1, and 2 with a target
+  final_seeds=6     exactly so many new seeds report the chosen settings; default: 3, or 6, and more for open rivals
   searches=3        repeat the whole search, so that intervals cover its variance; default: 1
   sampler_seed=0    the seed of the sampler; it shifts the learning rates of the coordinate search
   restarts=1        other starts than the best that get long strides, such as a second inner optimizer
@@ -33,7 +33,7 @@ settings of the tuning, anywhere among the overrides:
   target=0.9        tune for the time to reach this value; 95% is a share of the reference's best
   cost=bytes        in place of the time: updates, samples, tokens, epochs, bytes or bytes_up
   within=60         give every run so many seconds; reference: the time of its runs at its best setting
-  reference=adag    the baseline optimizer; default: the first
+  reference=adag    the baseline of targets and gaps; default: the first, and for gaps a synchronous one
   processes=4       parallel processes in simulation, by default up to one per core
   address=auto      simulate on a Ray cluster, or HOST:PORT; with cpus_per_trial=1 and gpus_per_trial=1
   sampler=tpe       the search: tpe, quasi_random or coordinate (default), which brackets the step sizes,
@@ -42,13 +42,14 @@ settings of the tuning, anywhere among the overrides:
 
 A list that cannot be searched, such as `workers=4,8,16` or `model.norm=batch,group`, needs no `by`.
 `optimizer.window=5,10,20` and `'local.learning_rate=tag(log,interval(1e-4,1e-1))'` replace a search space.
+`optimizer='diloco local=sgd',adag` gives one method its own settings.
 `held_out=validation` reports on the half that chose the settings, instead of the test half.
 
 `distopt tune FILE.yaml` tunes on several workloads; overrides after the file take precedence:
   optimizers: [adag, diloco local=sgd]           the methods, each with optional overrides
   workloads: {digits: dataset=digits workers=8}  named workloads, each with its overrides
   settings: launcher=sim epochs=4                overrides for all workloads
-  transfer: [digits_*]                           groups of workloads that try each other's best settings
+  transfer: [digits_*]                           groups in which a workload starts from the best settings of the last
   target: null                                   tune the final value; default: 95%. Any setting above fits here
 """
 
@@ -62,7 +63,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--format", choices=("table", "csv", "markdown", "latex", "json"), default="table", help="default: table"
     )
-    parser.add_argument("--cost", action="store_true", help="only validate the study and count its runs")
+    parser.add_argument("--cost", action="store_true", help="only validate the tuning and count its runs")
     parser.add_argument(
         "--any-code", action="store_true", help="keep a study's workloads that another version of distopt finished"
     )
@@ -71,9 +72,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def main(args: argparse.Namespace) -> int:
     """Tune and print the answer; return 1 if an optimizer has no setting that finishes, 130 if interrupted."""
     from distopt.runner.display import Terminal
-    from distopt.search.study.carry_out import cost
+    from distopt.search.study.agenda import describe_cost
     from distopt.search.study.file import split_name
-    from distopt.search.tune import plan_study
+    from distopt.search.tune import plan_command, plan_study
     from distopt.search.tuning.search import Interrupted
     from distopt.system import process
 
@@ -81,16 +82,21 @@ def main(args: argparse.Namespace) -> int:
     name, overrides = split_name(args.overrides)
     if args.cost and (axis := next(filter(AXES.__contains__, args.overrides), None)):
         raise ConfigError(
-            f"--cost {axis}: this option counts the runs of a study; to tune for {axis}, give cost={axis}"
+            f"--cost {axis}: this option counts the runs of a tuning; to tune for {axis}, give cost={axis}"
         )
-    if not name and (args.cost or args.any_code):
-        raise ConfigError("--cost and --any-code are for a study; name its file first, or leave them out")
+    if not name and args.any_code:
+        raise ConfigError("--any-code is for a study; name its file first, or leave it out")
+    if args.cost:
+        say(
+            describe_cost(
+                plan_study(name, overrides, args.config_dir) if name else plan_command(overrides, args.config_dir)
+            )
+        )
+        return 0
     try:
         if name:
             study = plan_study(name, overrides, args.config_dir)
-            say(cost(study), file=sys.stdout if args.cost else sys.stderr)
-            if args.cost:
-                return 0
+            say(describe_cost(study), file=sys.stderr)
             result = report_study(study, Terminal(), any_code=args.any_code)
         else:
             result = report_tuning(overrides, args.config_dir, Terminal())

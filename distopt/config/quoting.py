@@ -64,7 +64,7 @@ def literal(override: str, texts: Sequence[str] = ()) -> str:
     text = key in (*TEXTS, *texts)
     if not (text or key in LISTS or key in GROUPS or isinstance(parsed(override), str)):
         return override
-    values = _split(value)
+    values = split_values(value)
     if (text and not all(values)) or (key in SOURCES and values[1:] and _exists(value) and not _all_exist(values)):
         return head + _as_text(key, value)
     fixed = [_value(key, each, text=text) for each in values]
@@ -78,7 +78,7 @@ def single(words: Sequence[str]) -> list[str]:
         match = _OVERRIDE.fullmatch(word)
         if not match or match["key"] not in TEXTS:
             return word
-        values = _split(match["value"])
+        values = split_values(match["value"])
         listed = any(each.startswith(("'", '"')) for each in values) or (match["key"] in SOURCES and _all_exist(values))
         if len(values) == 1 or listed:
             return word
@@ -92,11 +92,11 @@ def _value(key: str, value: str, *, text: bool) -> str:
     read = _read(value)
     inner = _enclosed(_SWEEP, value)
     if inner and (text or read is _UNREADABLE):
-        fixed = inner[1] + ",".join(_value(key, each, text=text) for each in _split(inner[2])) + inner[3]
+        fixed = inner[1] + ",".join(_value(key, each, text=text) for each in split_values(inner[2])) + inner[3]
         return fixed if _read(fixed) is not _UNREADABLE else value
     inner = _enclosed(_LIST, value)
     if inner and (key in LISTS or (read is _UNREADABLE and not text)):
-        return inner[1] + ",".join(_item(key, each) for each in _split(inner[2])) + inner[3]
+        return inner[1] + ",".join(_item(key, each) for each in split_values(inner[2])) + inner[3]
     if read is _UNREADABLE:
         return _as_text(key, value) if text or not _SYNTAX.match(value) else value  # else a mistake, which is told
     if key in COLUMNS and (_POSITION.fullmatch(value) or read is False):
@@ -129,7 +129,7 @@ def _enclosed(pattern: re.Pattern[str], value: str) -> re.Match[str] | None:
     return match if min(depths, default=0) >= 0 else None
 
 
-def _split(value: str) -> list[str]:
+def split_values(value: str) -> list[str]:
     """Return the parts between the commas that are outside quotes and brackets."""
     parts, depth = [""], 0
     for token in _TOKEN.findall(value):

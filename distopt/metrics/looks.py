@@ -15,6 +15,16 @@ from distopt.metrics.statistics import FEWEST, Array
 
 LOOKS = (FEWEST, 12, 24, 48)  # numbers of seeds
 LEVEL = 2.0**-FEWEST  # one-sided; the chance that all differences of the first look exceed their median
+EARLY, EARLY_LEVEL = 3, 0.005  # the fewest seeds of Student's test before the first look, and its one-sided level
+
+
+def compute_early_p_value(differences: Array, limit: float, least_noise: float) -> float:
+    """Return the p-value of Student's test of a mean above a limit; few values may agree by chance, hence the floor."""
+    if differences.size < EARLY or not np.isfinite(differences).all():
+        return float("nan")
+    noise = max(differences.std(ddof=1), least_noise, np.finfo(float).tiny)
+    statistic = (differences.mean() - limit) / noise * np.sqrt(differences.size)
+    return float(scipy.special.stdtr(differences.size - 1, -statistic))
 
 
 def compute_p_value(differences: Array, limit: float) -> float:

@@ -17,6 +17,7 @@ LACKING: Mapping[str, Any] = {
     "titles": {},  # up to 0.11; only the runs have them
     "listed": {},  # up to 0.11, which listed only clusters and workers
     "varied": (),  # likewise
+    "reference": "",  # up to 0.12
 }
 
 

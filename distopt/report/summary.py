@@ -20,11 +20,14 @@ TABLE = GeneratedFile("table.csv", r"optimizer,[^\n]*,chosen_by,typical_worse_by
 
 
 def summary_files(tuning: TuningResult) -> dict[str, Path]:
-    """Return where the table, the main figure and the report are. A study has its figures in the report."""
+    """Return where the table, the main figure and the report are. Only a study with a curve has such a figure."""
     files = {"table": TABLE.find(tuning.folder)}
     if not tuning.names:
         first, *_ = tuned_figures(Group((), {}, tuning=tuning))
         files["figure"] = tuning.folder / "plots" / f"{first}.png"
+    elif any(record.listed for record in tuning.records):
+        curves = [path for kind in views.CURVES if (path := tuning.folder / f"{kind}.png").exists()]
+        files |= {"figure": curves[0]} if curves else {}
     return files | {"report": page.REPORT.find(tuning.folder)}
 
 

@@ -35,6 +35,7 @@ SPEED = list(UNKNOWN.columns("speed_ratio"))
 RACES = ["optimizer", "other", "workloads", *SPEED, "verdict"]
 TIERS = ["cluster", "optimizer", "tier", *UNKNOWN.columns("slowdown"), "reached_share", "findings", "window"]
 TIERS += ["workloads", "searches", "slowdown_bound", "beaten", "special_case"]
+CURVES = ("gap", "curve", "scaling")  # the figures over a setting
 Row = dict[str, Any]
 
 
@@ -133,10 +134,12 @@ def _tabulate_pooled(place: Place, records: Sequence[Record]) -> Row:
 def plan_figures(study: TuningResult, comparison: Comparison) -> Drawings:
     """Return what draws each figure, by name."""
     drawings: Drawings = {}
+    counts = Counter[str]()
     for group in comparison.groups:
         for name, draw in tuned_figures(group).items():
-            if name.startswith("scaling"):
-                drawings[f"scaling_{len(drawings) + 1}" if drawings else "scaling"] = draw
+            if (kind := name.partition("_")[0]) in CURVES:
+                counts[kind] += 1
+                drawings[f"{kind}_{counts[kind]}" if counts[kind] > 1 else kind] = draw
     clusters = {name: rank_pooled(own) for name, own in group_by_cluster(study.records).items()}
     workloads = {record.title: record.standings for record in study.records if record.goal.target is not None}
     noun = COSTS[comparison.axis].noun

@@ -27,6 +27,7 @@ QUIET_S = 30.0  # without a terminal, the shortest time between two lines
 QUIET_SHARE = 0.1  # of the time so far, likewise: a day's search prints about 70 lines
 WARM_UP, WARM_UP_SHARE = 8, 0.05  # the first units, which compile programs, are not timed; the lower limit holds
 SAMPLE_S = 3.0  # of work, before its rate is trusted
+LONG_S = 10.0  # if the first units take so long each, a rough time left is better than none
 
 
 @dataclass
@@ -58,7 +59,7 @@ class ProgressLine(ExitStack):
         self._console, self._unit, self._log, self._clock = console, unit, log, clock
         self._done, self._left = 0, total
         self._started_at = self._printed_at = self._counted_at = clock()
-        self._first_units, self._timed_units, self._timed_s = 0, 0, 0.0
+        self._first_units, self._first_s, self._timed_units, self._timed_s = 0, 0.0, 0, 0.0
         self._expected_end: float | None = None
         self._earlier_lines: Counter[str] = Counter()  # of the log, as far as this command has not come to them again
         if log:
@@ -108,6 +109,7 @@ class ProgressLine(ExitStack):
         now = self._clock()
         if not reused and self._first_units < min(WARM_UP, WARM_UP_SHARE * self._left):
             self._first_units += units
+            self._first_s += now - self._counted_at
         elif not reused:
             self._timed_units += units
             self._timed_s += now - self._counted_at
@@ -152,6 +154,8 @@ class ProgressLine(ExitStack):
     def _extrapolate(self) -> None:
         if self._timed_units and self._timed_s >= SAMPLE_S:
             self._expected_end = self._counted_at + self._left * self._timed_s / self._timed_units
+        elif self._first_units and self._first_s >= LONG_S * self._first_units:
+            self._expected_end = self._counted_at + self._left * self._first_s / self._first_units
 
     def _print_occasionally(self) -> None:
         now = self._clock()

@@ -7,6 +7,7 @@ import pytest
 from scipy.stats import ttest_rel
 
 from distopt.analysis.evidence import Finals, choose_margin
+from distopt.analysis.tuning.brackets import NOISY
 from distopt.analysis.tuning.contest import rank_searches
 from distopt.analysis.tuning.record import Record
 from distopt.analysis.tuning.tuned import Trial
@@ -46,11 +47,11 @@ def draw_finals(random):
 def test_a_worse_run_never_improves_the_verdict_of_its_method(metric):
     random, seen = np.random.default_rng(0), set()
     for _ in range(60):
-        finals = draw_finals(random)
+        finals = {label: 0.8 - metric.sign * (values - 0.8) for label, values in draw_finals(random).items()}
         trials = {label: random.normal(0.8, 0.003, 6) for label in finals}
         verdicts = [read_verdict(tune(finals, metric, trials))]
         for _ in range(4):
-            runs = (finals, finals, trials)[random.integers(3)]["b"]
+            runs = finals["b"]
             runs[random.integers(len(runs))] += metric.sign * random.choice([0.002, 0.02, 0.7])
             verdicts.append(read_verdict(tune(finals, metric, trials)))
         assert verdicts == sorted(verdicts, key=ORDER.index, reverse=True)
@@ -74,18 +75,50 @@ def test_a_seed_effect_that_all_methods_share_changes_no_verdict_and_no_gap(metr
 
 
 @pytest.mark.parametrize(
-    ("trials", "verdict"),
+    ("trials", "gain"),
     [
-        ([0.9], "behind"),
-        ([0.9, 0.89, 0.885, 0.1, -math.inf], "behind"),
-        ([0.9, 0.9, 0.9, 0.89, 0.87], "open"),
-        ([0.9, 0.899, 0.898, 0.897, 0.87, *np.linspace(0.1, 0.2, 7)], "open"),
-        ([0.9, 0.899, 0.898, 0.897, 0.896, *np.linspace(0.1, 0.2, 7)], "behind"),
+        ([0.88], 0),
+        ([0.5, 0.7, 0.88], 0),  # at an end
+        ([0.7, 0.88, 0.7], 0),
+        ([0.9 - 0.2 * (x - 1.3) ** 2 for x in range(4)], 0.2 * 0.3**2),
+        ([0.879, 0.88, 0.1], 0.001),  # no more than its better neighbour is worse
+        ([0.8, 0.88, -math.inf], 0),
     ],
 )
-def test_the_allowance_is_the_spread_of_the_leaders_best_trials(trials, verdict):
-    finals = {"a": [0.9] * 6, "b": [0.88] * 6}
-    assert read_verdict(tune(finals, trials={"a": trials, "b": [0.9, 0.5, 0.1]})) == verdict
+def test_the_allowance_is_what_a_bracket_could_still_gain(trials, gain):
+    standings = tune({"a": [0.9] * 6, "b": [0.888] * 6}, trials={"a": [0.1, 0.9, 0.1], "b": trials})
+    assert standings.find_place("b").entry.scores.luck == pytest.approx(gain, abs=1e-9)
+    assert read_verdict(standings) == ("open" if 0.005 + gain / 2 > 0.012 else "behind")
+
+
+@pytest.mark.parametrize(("second_seeds", "noise"), [([0.78, 0.77], 0), ([0.86, 0.89], 0.02), ([0.5], 0)])
+def test_a_search_may_have_missed_what_the_noise_between_its_trials_hides(second_seeds, noise):
+    runs = [[0.88], [0.87], [0.5]]
+    for own, value in zip(runs, second_seeds, strict=False):
+        own.append(value)
+    trials = tuple(Trial(Overrides({"x": i}), tuple(map(score, own))) for i, own in enumerate(runs))
+    standings = rank_searches([search("a", *[0.9] * 6), search("b", *[0.88] * 6, trials=trials)], FINAL)
+    assert standings.find_place("b").entry.scores.luck == pytest.approx(NOISY * noise, abs=1e-9)
+    assert read_verdict(standings) == ("open" if noise else "behind")
+
+
+@pytest.mark.parametrize(
+    ("gaps", "verdict"),
+    [
+        ([0.2, 0.21, 0.22], "behind"),
+        ([0.2, 0.21], "untested"),
+        ([0.1, 0.2, 0.3], "untested"),
+        ([0.008] * 3, "untested"),  # three values may agree by chance
+    ],
+)
+def test_three_seeds_suffice_for_a_gap_far_beyond_their_noise(gaps, verdict):
+    assert read_verdict(tune({"a": [0.9] * len(gaps), "b": 0.9 - np.array(gaps)})) == verdict
+
+
+@pytest.mark.parametrize(("difference", "is_tied"), [(8.77e-7, True), (4e-4, True), (2e-3, False)])
+def test_nobody_leads_by_a_difference_that_rounds_to_nothing(difference, is_tied):
+    standings = tune({"a": [2.163], "b": [2.163 + difference]}, LOSS)
+    assert ("are tied" in describe_standings(standings, Names())) == is_tied
 
 
 @pytest.mark.slow
@@ -123,7 +156,10 @@ def test_the_margin_is_a_round_number_of_at_most_one_percent(value, margin):
     ("gap", "sentence"),
     [
         (0.001, "Level, within 0.005: b ({} lower)."),
-        (0.005, "Open: b ({} lower) may be as good; more trials may decide, but hardly more seeds."),
+        (
+            0.005,
+            "Open: b ({} lower) may be as good at a better setting; more trials may decide, but hardly more seeds.",
+        ),
         (0.05, "Behind: b ends {} lower."),
     ],
 )

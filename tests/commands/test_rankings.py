@@ -107,7 +107,7 @@ def test_a_command_that_trains_keeps_methods_and_problems_apart(command):
             rows = pd.read_json("out/benchmark.json").query("not baseline")
             assert [sorted(rows["optimizer"])] == rankings
             printed = run_here(["benchmark", "benchmark.yaml"], ".")
-            assert (printed.returncode, f"{file} has changed" in printed.stderr) == (0, True)
+            assert (printed.returncode, f"{file} has changed" in printed.stderr) == (1, True)
         else:
             rankings.insert(0, ["averaging"])
             alone = ["one worker"] if command == "advise" else []

@@ -20,7 +20,7 @@ from distopt.training.checks.runnable import require_runnable
 from distopt.training.plan.division import steps_of
 from distopt.training.spec.limits import Length
 from distopt.trees import named
-from scripts.tools.manual import DOCS, blocks, commands, write_sources
+from scripts.tools.manual import DOCS, commands, write_sources
 
 pytestmark = pytest.mark.slow
 
@@ -33,26 +33,25 @@ def in_readers_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     write_sources(PAGE)
     runpy.run_path("shards.py")
-    Path("alike.yaml").write_text(*blocks(PAGE, "yaml"))
 
 
-def test_the_tutorial_compares_three_methods_on_equal_tokens():
-    baselines, own, compare, _, tune, _, _, _, predict, full_size, _ = commands(PAGE)
-    assert main([*baselines, *SHORT, "processes=1"]) == 0
+def test_the_tutorial_compares_three_methods_on_equal_tokens(capsys):
+    standard, own, tune, _, _, _, predict, full_size, _ = commands(PAGE)
+    assert main([*standard, "--cost"]) == 0
+    assert capsys.readouterr().out.startswith("at most 120 runs"), "as the tutorial says"
     assert main([*own, *SHORT]) == 0
-    assert main(compare) == 0
-    runs = [distopt.load(file.parent) for file in Path("results").glob("*/run.json")]
-    assert sorted(run.summary["updates"] for run in runs) == [2, 2, 40]
-    assert {32 * run.commits["samples"].sum() for run in runs} == {20480}
-    assert all(run.summary["validation_loss_final"] < np.log(256) - 1 for run in runs)
+    (run,) = [distopt.load(file.parent) for file in Path("results").glob("*/run.json")]
+    assert (run.summary["updates"], 32 * run.commits["samples"].sum()) == (2, 20480)
+    assert run.summary["validation_loss_final"] < np.log(256) - 1
 
     assert main([*tune, *SHORT, "trials=1", "final_seeds=1", "processes=1"]) == 0
-    assert len(pd.read_csv("study/alike/table.csv")) == 3
+    assert len(pd.read_csv("signed/table.csv")) == 6
+    assert Path("signed/plots/gap.png").is_file()
     assert predict[-1] == full_size[2] == "experiment=pretrain"
 
 
 def test_the_tutorial_trains_with_muon_and_exports():
-    muon, export = commands(PAGE)[6:8]
+    muon, export = commands(PAGE)[4:6]
     assert main([*muon, *SHORT]) == main(export) == 0
     assert distopt.load("muon/first").summary["validation_loss_final"] < np.log(256) - 1
     assert Path("muon/first/huggingface/config.json").is_file()
@@ -60,7 +59,7 @@ def test_the_tutorial_trains_with_muon_and_exports():
 
 def test_the_norms_of_the_tutorials_llama_do_not_decay():
     pytest.importorskip("transformers")
-    experiment = outline(validate(compose(commands(PAGE)[5][1:])))
+    experiment = outline(validate(compose(commands(PAGE)[3][1:])))
     decays = mask(Matrices(experiment.problem.layout))(experiment.problem.model.initial[0])
     assert decays == {name: "norm" not in name for name in decays}
     assert sum(decays.values()) == 9

@@ -22,7 +22,7 @@ def project(tmp_path, monkeypatch):
 
 def test_the_curves_of_final_values_end_at_the_means_of_all_added_seeds():
     result = distopt.tune(NOISY, progress=False)
-    assert min(search.seeds for search in result.records[0].searches) > 6
+    assert min(search.seeds for search in result.records[0].searches) > 3
     _, curves = distopt.plot(result, names="tuning")["tuning"].axes
     ends = {line.get_label(): line.get_ydata()[-1] for line in curves.lines}
     for name, final in zip(result.table["optimizer"], result.table["final"], strict=True):

@@ -29,7 +29,8 @@ from distopt.runner.sweep import Sweep
 from distopt.runs.moved import relocate
 from distopt.runs.results import load, load_all
 from distopt.schema.overrides import Overrides
-from distopt.search.study.carry_out import Agenda, Entry, carry_out
+from distopt.search.study.agenda import Agenda, Entry
+from distopt.search.study.carry_out import carry_out
 from distopt.search.tune import build_workloads
 from distopt.search.tuning.contenders import build_contenders
 from distopt.search.tuning.trials import Trials

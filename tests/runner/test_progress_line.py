@@ -21,10 +21,11 @@ def open_line(total, log=None, **options):
 def test_the_time_left_follows_from_new_work_and_counts_down():
     line, clock, _ = open_line(112)
     clock.now = 50
-    line.advance()  # which compiles
+    line.advance()  # which compiles, and counts only until others are timed
+    assert line.describe() == "1/112 trials  about 1.5 h left"
     clock.now += 50
     line.advance(99, reused=True)
-    assert line.describe() == "100/112 trials"
+    assert line.describe() == "100/112 trials  about 10 min left"
     clock.now += 120
     line.advance(2)
     assert line.describe() == "102/112 trials  about 10 min left"
@@ -60,7 +61,7 @@ def test_without_a_terminal_a_day_of_trials_prints_few_lines():
             clock.now += 10
             line.advance()
     printed = screen.getvalue().splitlines()
-    assert printed[1:3] == ["[red]wan  6/8,640 trials", "[red]wan  9/8,640 trials  about 24 h left"]
+    assert printed[1:3] == ["[red]wan  6/8,640 trials  about 24 h left", "[red]wan  9/8,640 trials  about 24 h left"]
     assert 40 < len(printed) < 80
 
 

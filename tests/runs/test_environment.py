@@ -153,6 +153,25 @@ def test_short_values_garble_no_text(value, message, result):
     assert secrets.replace_values(message, secrets.add_encodings({value: "${X}"})) == result
 
 
+def test_a_value_that_begins_with_another_is_concealed_whole():
+    expressions = {SECRET: "${USER}", f"{SECRET}:password": "${LOGIN}"}
+    assert secrets.replace_values(f"{SECRET}:password, {SECRET}", expressions) == "${LOGIN}, ${USER}"
+
+
+def test_an_error_during_the_handling_of_another_conceals_both():
+    error = RuntimeError("no data")
+    error.__context__ = OSError(f"{SECRET} was rejected")
+
+    def fail():
+        with secrets.concealed():
+            secrets.remember({SECRET: "${X}"})
+            raise error
+
+    with pytest.raises(RuntimeError):
+        fail()
+    assert "OSError: ${X} was rejected" in "".join(traceback.format_exception(error))
+
+
 @pytest.mark.slow
 def test_a_word_and_the_output_stay_in_the_results(monkeypatch, capsys):
     monkeypatch.setenv("TOKEN", "validation")

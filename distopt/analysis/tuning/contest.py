@@ -1,6 +1,5 @@
 """A tuning as a contest: each contender with the final runs of its searches."""
 
-import math
 from collections.abc import Mapping, Sequence
 
 import numpy as np
@@ -11,6 +10,7 @@ from distopt.analysis.findings import Finding
 from distopt.analysis.goal import Goal
 from distopt.analysis.labels import Label
 from distopt.analysis.standings import Entry, Measure, Selection, Standings, rank
+from distopt.analysis.tuning.brackets import estimate_remaining_gain
 from distopt.analysis.tuning.tuned import Tuned, by_label
 
 NO_SETTING = "no successful trial"
@@ -46,16 +46,8 @@ def collect_scores(searches: Sequence[Tuned], goal: Goal) -> Times | Finals:
 
 
 def measure_luck(searches: Sequence[Tuned], goal: Goal) -> float:
-    """Return the resolution of a search for final values: the spread of the best third of its trials, or of three.
-
-    Trials share their seeds, so what a seed does to all of them does not count.
-    """
-    spreads = []
-    for search in searches:
-        costs = sorted({goal.sign * goal.value(trial.scores) for trial in search.trials} - {math.inf})
-        best = costs[: max(3, 1 + len(costs) // 3)]
-        spreads.append(best[-1] - best[0] if best else 0.0)
-    return float(np.median(spreads))
+    """Return what the best setting of a search for a final value could still gain between its neighbours."""
+    return float(np.median([estimate_remaining_gain(search.trials, goal) for search in searches]))
 
 
 def find_median_search(searches: Sequence[Tuned], goal: Goal) -> Tuned:

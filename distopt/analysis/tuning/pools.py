@@ -64,7 +64,7 @@ def rank_pooled(records: Sequence[Record], only: Collection[str] | None = None) 
 
 
 def _pool_entries(records: Sequence[Record], contender: str) -> Entry:
-    """Return a contender's entry. Workloads that have tried each other's settings share a stratum."""
+    """Return a contender's entry. Workloads whose searches start from each other's settings share a stratum."""
     strata: dict[frozenset[str], list[Times]] = {}
     selections = []
     for record in records:

@@ -10,6 +10,7 @@ from distopt.analysis.pairs import list_pairs
 from distopt.analysis.standings import Measure, Place, Standings
 from distopt.analysis.verdicts import Verdict
 from distopt.report.answer.curve_statements import describe_curve, rank_points
+from distopt.report.answer.gaps import describe_trends
 from distopt.report.answer.verdict_words import (
     NAMED,
     SETBACKS,
@@ -57,6 +58,7 @@ def _describe_together(workloads: Sequence[Standings], names: Names, *, has_othe
         statements = [(tuning, line) for line in describe_curve(workloads, names)]
     else:
         statements = [(name_workload(each, names), describe_standings(each, names)) for each in workloads]
+    statements += [(tuning, line) for line in describe_trends(workloads, names)]
     return [f"{title}: {words}" if title and has_others else words for title, words in statements if words]
 
 
@@ -91,8 +93,15 @@ def describe_top(standings: Standings, names: Names) -> list[str]:
         quality = "be as good" if not measure.is_timed else "be as fast"
         if measure.is_timed and measure.axis != TIME:
             quality = f"need as few {names.find_cost(measure.axis).noun}"
+        if not measure.is_timed and all(map(_is_open_by_allowance, still_open)):
+            quality += " at a better setting"
         sentences.append(f"Open: {_name_rivals(still_open, measure, names)} may {quality}")
     return sentences
+
+
+def _is_open_by_allowance(place: Place) -> bool:
+    """Return whether the seeds show a gap of the chosen setting, which its search may have caused."""
+    return bool(place.entry.selection.searches) and place.gap.interval.low * place.gap.interval.high > 0
 
 
 def _describe_lead(standings: Standings, names: Names) -> str:

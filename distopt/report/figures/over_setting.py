@@ -115,7 +115,7 @@ def draw_panels(panels: Sequence[Panel], result: Result) -> Figure | None:
     figure, grid = _lay_out(len(panels), list(looks))
     crossed = list(points.loc[points["x"].notna() & ~np.isfinite(points["value"]), "line"].unique())
     for axes, panel in zip(grid.flat, panels, strict=False):
-        _draw_panel(axes, panel, looks, result, crossed)
+        draw_points(axes, panel, looks, result, crossed)
     if result.is_time:
         scale_times(grid[0, 0], points.rename(columns={"value": "time"}))
     else:
@@ -151,7 +151,7 @@ def _lay_out(count: int, labels: Sequence[str]) -> tuple[Figure, Any]:
     return figure, grid
 
 
-def _draw_panel(axes: Axes, panel: Panel, looks: dict[str, Look], result: Result, crossed: Sequence[str]) -> None:
+def draw_points(axes: Axes, panel: Panel, looks: dict[str, Look], result: Result, crossed: Sequence[str] = ()) -> None:
     """Draw the lines of a panel; each of the `crossed` ones has its crosses at another height."""
     points = panel.points.dropna(subset="x")
     is_numeric = pd.api.types.is_numeric_dtype(points["x"])

@@ -16,6 +16,7 @@ from distopt.report.figures.style import name_axis
 from distopt.report.figures.ticks import label_logarithmic
 from distopt.runs.results import Columns, Run
 from distopt.schema.costs import COSTS, TIME, Axis
+from distopt.schema.run import GLOBAL_BATCH
 
 X_LABELS: dict[Axis, str] = {
     "samples": "samples processed by all workers",
@@ -43,10 +44,16 @@ def choose_tuned_x(goal: Goal, runs: Sequence[Run]) -> Axis:
 
 
 def choose_budget_axis(runs: Sequence[Run]) -> Axis:
-    """Return updates if all runs have their budget in them, and else time."""
-    stops = [run.config["stop"] for run in runs]
-    is_in_updates = all(stop.get("updates") and not stop.get("seconds") for stop in stops)
-    return "updates" if runs and is_in_updates else TIME
+    """Return tokens or updates if all runs have their budget in them, with a global batch samples, and else time."""
+    if not runs or any(run.config["stop"].get("seconds") for run in runs):
+        return TIME
+    if all(run.config["stop"].get("updates") for run in runs):
+        return "updates"
+    if all(run.config.get("tokens") and run.has_axis("tokens") for run in runs):
+        return "tokens"
+    if all(run.config.get(GLOBAL_BATCH) for run in runs):
+        return "tokens" if all(run.has_axis("tokens") for run in runs) else "samples"
+    return TIME
 
 
 def x_label(x: Axis, runs: Sequence[Run]) -> str:

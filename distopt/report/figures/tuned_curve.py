@@ -13,7 +13,9 @@ from distopt.analysis.comparison.grouping import Configuration, Group
 from distopt.analysis.goal import Goal
 from distopt.analysis.labels import Label, is_numeric
 from distopt.analysis.standings import Place
+from distopt.analysis.tuning.record import Record
 from distopt.analysis.tuning.result import TuningResult
+from distopt.analysis.tuning.shared_runs import average_sent
 from distopt.metrics.statistics import UNKNOWN, Interval
 from distopt.report.answer.wording import name_count
 from distopt.report.decimals import format_costs
@@ -25,7 +27,7 @@ from distopt.report.figures.progress import format_cost_ticks, x_label
 from distopt.report.figures.style import name_axis, steep
 from distopt.report.figures.ticks import label_logarithmic
 from distopt.report.figures.tuned_words import add_tuning_caption, describe_bars, name_goal, name_key, name_value
-from distopt.schema.costs import COSTS, Axis
+from distopt.schema.costs import COSTS, TIME, Axis
 
 COLUMNS = ["line", "x", "value", "low", "high"]
 
@@ -64,7 +66,7 @@ def draw_speedup(tuning: TuningResult, configurations: Sequence[Configuration], 
 def _tabulate_results(tuning: TuningResult, key: str) -> pd.DataFrame:
     """Return the points of a `Panel`."""
     has_numbers = is_numeric(tuning.list_values(key))
-    references = _find_references(tuning)
+    references = find_references(tuning.records)
     rows = []
     for record in tuning.records:
         x = float(record.point[key]) if has_numbers else name_value(key, record.point[key])
@@ -79,16 +81,17 @@ def _read_result(place: Place) -> Interval:
     return UNKNOWN._replace(value=np.inf) if has_missed else place.estimate.interval
 
 
-def _find_references(tuning: TuningResult) -> list[str]:
+def find_references(records: Sequence[Record]) -> list[str]:
     """Return the contenders whose runs have the same scores at all points, as long as some other's differ."""
+    contenders = dict.fromkeys(name for record in records for name in record.contenders)
     references = []
-    for name in tuning.contenders:
-        first, *others = (record.standings.find_place(name) for record in tuning.records)
+    for name in contenders:
+        first, *others = (record.standings.find_place(name) for record in records)
         if first is None or not np.isfinite(_read_result(first).value):
             continue
         if all(other and other.entry.scores.by_search == first.entry.scores.by_search for other in others):
             references.append(name)
-    return references if len(references) < len(tuning.contenders) else []
+    return references if len(references) < len(contenders) else []
 
 
 def draw_grid(tuning: TuningResult, configurations: Sequence[Configuration]) -> Figure:
@@ -175,8 +178,13 @@ def draw_tradeoff(group: Group, rows: pd.DataFrame, axis: Axis) -> Figure | None
 
 def _measure_cost(configuration: Configuration, goal: Goal, axis: Axis) -> float:
     """Return what the final runs have spent on average. One worker sends nothing over a network."""
-    costs = []
+    record, costs = configuration.record, []
+    assert record
+    if axis == "bytes":
+        return average_sent(configuration.finished, record)
     for run in filter(lambda run: run.has_axis(axis), configuration.finished):
+        if record.has_borrowed(run) and (axis == TIME or COSTS[axis].is_traffic):
+            continue
         sends_nothing = COSTS[axis].is_traffic and run.clients == 1
         costs.append(0.0 if sends_nothing else float(run.trace_metric(goal.metric.name, goal.split, axis).x[-1]))
     return fmean(costs) if costs else np.nan

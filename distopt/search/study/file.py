@@ -1,4 +1,4 @@
-"""What a study file says, read and checked."""
+"""What a study file or a command line says, read and checked."""
 
 import re
 import shlex
@@ -11,11 +11,13 @@ from typing import Any, NamedTuple
 import yaml
 
 from distopt.config.overrides import unknown
-from distopt.config.request import parse_request
+from distopt.config.quoting import split_values
+from distopt.config.request import apply_request, parse_request
 from distopt.errors import ConfigError, listed
 from distopt.schema.choices import descriptions
 from distopt.schema.overrides import Overrides
 from distopt.schema.run import NAME
+from distopt.search.points import BY
 from distopt.search.tuning import settings as tuning
 from distopt.settings import NAMED, PATH, TEXT, Check, list_of, or_null, problem, shown
 from distopt.system.files.encodings import decoded
@@ -28,10 +30,14 @@ CHECKS: Mapping[str, Check] = {
     "transfer": or_null(list_of(TEXT, "a list of patterns of workloads' names, such as [mnist_*, text_*]")),
     "unreported": or_null(list_of(TEXT, "a list of workloads' names")),
     "output": PATH,
+    BY: or_null(Check("one or two settings, such as optimizer.window", lambda value: _list_keys(value) is not None)),
     **tuning.CHECKS,
 }
 NEEDED = ("optimizers", "workloads")
 RELATIONS = ("transfer", "unreported")
+OUTPUT = Overrides({"output": "tuning"})  # of a command line: apart from other runs, as there are many
+_OWN_SETTING = re.compile(r"\s[+~]*[\w.@]+=")
+_QUOTED_ENTRY = re.compile(rf"""'[^']*{_OWN_SETTING.pattern}[^']*'|"[^"]*{_OWN_SETTING.pattern}[^"]*\"""")
 _TAG = "tag:yaml.org,2002:"
 
 
@@ -53,15 +59,43 @@ _Loader.add_implicit_resolver(f"{_TAG}float", re.compile(r"[-+]?(\d+\.?\d*|\.\d+
 
 
 class Asked(NamedTuple):
-    """A study in words."""
+    """A study or a command line in words."""
 
-    name: str
+    name: str  # of the file; a command line has none
     question: str  # the first line of the file
-    optimizers: list[str]  # each with overrides of its own, if it has any: `diloco local=sgd`
+    optimizers: list[str]  # each with its own overrides, as `diloco local=sgd`; none if the workload lists them
     workloads: dict[str, Overrides]  # those of `distopt tune` for each, without the optimizers
     output: Path
-    transfer: tuple[tuple[str, ...], ...] = ()  # disjoint groups of workloads that try each other's best settings
+    transfer: tuple[tuple[str, ...], ...] = ()  # disjoint groups, in which a workload starts from the one before
     unreported: tuple[str, ...] = ()  # workloads that are tuned for transfer, and left out of tables and figures
+
+    @property
+    def is_file(self) -> bool:
+        """Whether it is a study's file."""
+        return bool(self.name)
+
+
+def read_command(overrides: Overrides, folder: str | None = None) -> Asked:
+    """Return what the overrides of a command line say; raises ConfigError."""
+    overrides = OUTPUT.merge(overrides)
+    output = Path(apply_request(overrides.select("output"), folder).output)
+    if not _OWN_SETTING.search(overrides.get("optimizer", "")):
+        return Asked("", "", [], {"": overrides}, output)
+    shared = overrides.filter(lambda key: key != "optimizer")
+    return Asked("", "", _split_optimizers(overrides["optimizer"]), {"": shared}, output)
+
+
+def _split_optimizers(text: str) -> list[str]:
+    """Return the entries of `optimizer=`, which commas separate; raises ConfigError."""
+    entries = [shlex.split(each)[0] if _QUOTED_ENTRY.fullmatch(each) else each for each in split_values(text)]
+    if told := problem("optimizer", entries, CHECKS["optimizers"]):
+        raise ConfigError(told)
+    return entries
+
+
+def _list_keys(value: Any) -> list[str] | None:
+    keys = value if isinstance(value, list) else [value]
+    return keys if all(map(TEXT.accepts, keys)) else None
 
 
 def read(name: str, arguments: Sequence[str] = ()) -> Asked:
@@ -81,12 +115,12 @@ def read(name: str, arguments: Sequence[str] = ()) -> Asked:
     if problems := [f"{path.name}: {told}" for told in _problems(given)]:
         raise ConfigError(problems)
     common = Overrides(given).select(*tuning.CHECKS).merge(parse_request(given.get("settings") or ""))
+    if given.get(BY):
+        common = common.merge({BY: ",".join(_list_keys(given[BY]) or ())})
     of_workloads = overrides.filter(lambda key: key not in ("optimizer", "output"))
     optimizers = [find_optimizer_file(path, each) for each in given["optimizers"]]
-    if chosen := overrides.get("optimizer"):  # several, or one with settings of its own
-        optimizers = [chosen] if " " in chosen else chosen.split(",")
-        if told := problem("optimizer", optimizers, CHECKS["optimizers"]):
-            raise ConfigError(told)
+    if chosen := overrides.get("optimizer"):
+        optimizers = _split_optimizers(chosen)
     unreported = tuple(given.get("unreported") or ())
     if not {*unreported} < {*given["workloads"]}:
         raise ConfigError(

@@ -1,6 +1,7 @@
 """The workloads of a tuning share the search of a method that is the same on them.
 
-That is one which lacks the listed setting, or one worker, which uses no network.
+That is one which lacks the listed setting; one worker, which uses no network; or synchronous SGD with a global batch,
+whose final value does not depend on the number of workers.
 """
 
 import json
@@ -9,16 +10,32 @@ import shutil
 from collections.abc import Hashable, Sequence
 from pathlib import Path
 
+from distopt.analysis.goal import Goal
 from distopt.analysis.tuning.tuned import Tuned
 from distopt.cluster import Cluster
-from distopt.config import validate
+from distopt.config import located, validate
 from distopt.launchers.interface import is_virtual
+from distopt.schema.run import GLOBAL_BATCH
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.workload import Workload
+from distopt.settings import flat
+from distopt.training import building
 from distopt.training.pipeline.stages import unwrapped
 from distopt.training.spec.resolve import resolve_exchange
 
 VARIATION = ("law", "cv", "spread")  # of a step's time, which leaves its mean alone
+#: the settings with which the mean of all workers' gradients makes each update, and no clock ends the run
+PLAIN = {
+    "optimizer.name": "synchronous",
+    "compression.name": "none",
+    "fold.name": "mean",
+    "attack.name": "none",
+    "dataset.partition": "iid",
+    "clients.share": 1,
+    "fragments.count": 1,
+    **dict.fromkeys(["clients.epochs", "quorum.size", "stop.seconds"]),
+    **dict.fromkeys(["cluster.failures.mean_time_s", "cluster.failures.trace"]),
+}
 
 
 def share_searches(workloads: Sequence[Workload]) -> list[Workload]:
@@ -28,21 +45,39 @@ def share_searches(workloads: Sequence[Workload]) -> list[Workload]:
     so that a value can be added to a list.
     """
     owners: dict[Hashable, Contender] = {}
+    keys: dict[tuple[str, str], Hashable] = {}
     for workload in sorted(workloads, key=lambda workload: not workload.folder.is_dir()):
         for contender in workload.contenders:
-            owners.setdefault(_identify_runs(contender), contender)
+            keys[workload.name, contender.label] = key = _identify_runs(contender, workload.goal)
+            owners.setdefault(key, contender)
     shared = []
     for workload in workloads:
-        contenders = [owners[_identify_runs(contender)] for contender in workload.contenders]
+        contenders = [owners[keys[workload.name, contender.label]] for contender in workload.contenders]
         shared.append(workload._replace(contenders=contenders))
     return shared
 
 
-def _identify_runs(contender: Contender) -> Hashable:
+def _identify_runs(contender: Contender, goal: Goal) -> Hashable:
     overrides = contender.overrides.without("output")
+    if goal.target is None and goal.within is None and _ignores_workers(contender):
+        return contender.label, overrides.without("workers")
     if steps := _describe_steps(contender):
         return contender.label, overrides.without("workers", "cluster"), steps
     return contender.label, overrides
+
+
+def _ignores_workers(contender: Contender) -> bool:
+    """Return whether every update is the mean gradient of a random global batch, however many workers compute it."""
+    config = validate(contender.config())
+    settings = flat(config)
+    is_plain = all(settings.get(key) == value for key, value in PLAIN.items()) and PLAIN.keys().isdisjoint(
+        contender.space
+    )
+    if not (is_plain and (settings[GLOBAL_BATCH] or GLOBAL_BATCH in contender.space)):
+        return False
+    model = building.build(located(config)).problem.model
+    _, statistics = model.initial  # such as those of batch normalization, which mixes the samples of a worker
+    return not statistics and (model.reduction is None or (model.reduction.separable and not model.reduction.summed))
 
 
 def _describe_steps(contender: Contender) -> str:

@@ -14,6 +14,7 @@ from rich.console import Console
 from distopt.analysis.goal import Goal, Score
 from distopt.analysis.tuning.tuned import Trial
 from distopt.errors import DistoptError
+from distopt.metrics.convergence import Curve
 from distopt.plugins.sources import compute_once
 from distopt.runner.executor.interface import Interrupted, current
 from distopt.runner.progress import current_progress
@@ -40,6 +41,7 @@ class Task(NamedTuple):
     goal: Goal
     search: int = 0
     economy: Economy = Economy()
+    start: Overrides | None = None  # the best setting of a neighbour
 
 
 def _require_same_data(run: Run) -> Run:
@@ -61,6 +63,7 @@ class Scorer:
     def __init__(self, task: Task, console: Console) -> None:
         self._task, self._console = task, console
         self._fresh: dict[Path, Run] = {}
+        self._curves: dict[str, Curve] = {}
         self._has_trained = False
         self._here = Sweep(None, self._keep)
 
@@ -91,6 +94,15 @@ class Scorer:
         runs = (self._fresh.pop(end.folder, None) or results.load(end.folder) if end.folder else None for end in ends)
         scores = [goal.score(run and _require_same_data(run)) for run in runs]
         return [tuple(scores[i : i + len(seeds)]) for i in range(0, len(scores), len(seeds))]
+
+    def read_curve(self, score: Score) -> Curve | None:
+        """Return the evaluations of a run over its time; None if it is not stored."""
+        if score.folder is None:
+            return None
+        if score.folder not in self._curves:
+            goal = self._task.goal
+            self._curves[score.folder] = results.load(score.folder).trace_metric(goal.metric.name, goal.split)
+        return self._curves[score.folder]
 
     def _make(self, sweep: Sweep, configs: Sequence[tuple[str, DictConfig]]) -> list[End]:
         ends = sweep.run(configs)
@@ -146,7 +158,7 @@ class Scorer:
 
     def log(self, what: str, setting: Overrides, scores: Sequence[Score]) -> None:
         """Write a line with what a setting is worth to the log of trials."""
-        contender, settings, goal, search, _ = self._task
+        contender, settings, goal, search, *_ = self._task
         value = goal.value(scores)
         unit = "s" if goal.axis == TIME else COSTS[goal.axis].noun
         told = f"{value:.4g}" if goal.target is None else f"{value:.4g} {unit}"

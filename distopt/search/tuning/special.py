@@ -9,7 +9,9 @@ from distopt.analysis.goal import Goal
 from distopt.analysis.tuning.tuned import Tuned
 from distopt.config.spaces import Inclusion
 from distopt.schema.overrides import Overrides
-from distopt.search.tuning.contenders import Contender
+from distopt.search.tuning.contenders import WINDOW, Contender
+
+LOCAL_SGD = "averaging"
 
 
 def special_cases(
@@ -32,12 +34,31 @@ def special_cases(
         if not contender.permits(relation.set):
             continue
         point = best
+        if goal.target is None and relation.other == LOCAL_SGD:
+            point = _adopt_baseline(contender, best, contenders, found, goal)
         for other, setting in _lent(contender, relation, contenders, found, goal):
             point = adopt_setting(best, setting)
             included[other.label] = setting
         if contender.accepts(setting := reduced(contender, point, relation)):
             tried[relation.other] = setting
     return tried, included
+
+
+def _adopt_baseline(
+    contender: Contender, best: Overrides, contenders: Sequence[Contender], found: Mapping[str, Tuned], goal: Goal
+) -> Overrides:
+    """Return a setting with the best inner ones of data-parallel training, which local SGD equals with one worker.
+
+    Those of the contender itself suit its outer optimizer, and a search for a final value has no trials to adapt them.
+    """
+    inner = contender.config(best).local.name
+    for other in contenders:
+        lent = found[other.label].list_best_first(goal)[0].setting
+        has_same_inner = other.config(lent).local.name == inner and other.space.keys() - {WINDOW} <= best.keys()
+        lent = best.filter(lambda key: key == "local").merge(lent.without("optimizer"))
+        if other.is_data_parallel and has_same_inner and contender.permits(lent):
+            return adopt_setting(best, lent)
+    return best
 
 
 def list_included(

@@ -14,12 +14,12 @@ from omegaconf import OmegaConf
 from distopt.config.request import read_value
 from distopt.config.spaces import Choices, Range, Space
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
+from distopt.search.tuning.contenders import WINDOW as WINDOW
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.refine import FIRST, INFINITE, RATE
 from distopt.search.tuning.special import reduced, simplifications
-from distopt.settings import number, shown
+from distopt.settings import is_step_size, number, shown
 
-WINDOW = "optimizer.window"
 FEW = 10  # workers, for which defaults and declared ranges are meant
 STRIDE = 4.0  # factor between the learning rates of a bracket
 
@@ -38,7 +38,8 @@ class Domain(NamedTuple):
     second_starts: Mapping[str | None, Overrides] = {}  # like `spaces`: the second setting of each inner optimizer
     is_asynchronous: bool = False
     inner_momenta: frozenset[str] = frozenset()
-    step_size: str | None = None  # its key, if the start is a related search's setting that holds the target
+    step_size: str | None = None  # its key, if the start is a related search's best setting
+    is_inherited: bool = False  # the start is a neighbour's choice, also of what a second start would change
 
     @property
     def stride(self) -> float:
@@ -49,6 +50,14 @@ class Domain(NamedTuple):
         """Return the hyperparameters of a setting that can move."""
         space = self.spaces.get(setting.get("local"), self.spaces[None])
         return {key: dimension for key, dimension in space.items() if key in setting}
+
+    def start_from(self, setting: Overrides) -> "Domain":
+        """Return the domain of a search that only refines a related one's best setting."""
+        numbers = [key for key in self.select_space(setting) if is_step_size(key)]
+        step_size = RATE if RATE in numbers or not numbers else numbers[0]
+        return self._replace(
+            starts=[setting], pilot=None, inner_momenta=frozenset(), step_size=step_size, is_inherited=True
+        )
 
     def vary_inner(self, setting: Overrides) -> Overrides:
         """Return a setting with the second start of its inner optimizer, if that is valid."""

@@ -133,7 +133,8 @@ def test_intervals_over_seeds(tmp_path):
     ("gaps", "verdict", "of_reference"),
     [
         ([0.01] * 6, "ahead", "behind"),
-        ([0.01] * 5, None, None),
+        ([0.01] * 3, "ahead", "behind"),
+        ([0.01, 0.001, 0.02, 0.002, 0.01], None, None),
         ([0.02, 0.02, 0.02, 0.02, 0.02, -0.001], "open", "open"),
         ([1e-4, 1e-4, 1e-4, -1e-4, -1e-4, 0], "level", "level"),
     ],

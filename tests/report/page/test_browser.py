@@ -197,7 +197,7 @@ def test_tables_are_sorted_by_value_and_missing_is_last(page):
     assert first.text_content() == "adag workers=4"
     assert heading.get_attribute("aria-sort") == "ascending"
     heading.get_by_role("button").click()
-    assert first.text_content() == "aeasgd workers=4"  # it misses the target of the best two: infinite
+    assert first.text_content() == "dynsgd workers=4"  # it has diverged before the target: infinite
 
 
 def test_another_problem_is_a_page_of_its_own(page):

@@ -42,7 +42,7 @@ def data_of(text):
 @pytest.mark.slow
 def test_the_first_by_how_much_and_how_sure(tmp_path):
     make(tmp_path, {("agn", 4): [0.08] * 6, ("adag", 4): [0.04] * 6})
-    by_time, by_final = answers(tmp_path)
+    by_time, by_final = answers(tmp_path, target=0.4)
     assert by_time["statements"] == ["AGN leads. Behind: ADAG takes 2.0 times as long."], "untuned defaults do not win"
     assert by_time["table"].rows == [["ADAG", "10.00 [10.00, 10.00]"], ["AGN", "5.00 [5.00, 5.00]"]]
     assert by_time["caveats"][0].startswith("Nothing was tuned")
@@ -65,7 +65,7 @@ def test_a_window_that_only_some_ran_is_theirs(tmp_path):
     for window, slope in ((5, 0.05), (20, 0.1)):
         settings = folders.config("adag") | {"optimizer": {"name": "adag", "window": window}}
         folders.write(tmp_path / f"w{window}", settings=settings, eval_rows=straight(slope))
-    by_time, _ = answers(tmp_path)
+    by_time, _ = answers(tmp_path, target=0.4)
     assert by_time["statements"] == ["ADAG leads. Too few seeds for a verdict: AGN takes 2.5 times as long."]
     ((title, command),) = by_time["settings"]
     assert (title, command.split()[:4]) == ("ADAG", ["distopt", "run", "optimizer=adag", "optimizer.window=20"])
@@ -76,7 +76,7 @@ def test_settings_that_one_optimizer_ran_alone_do_not_count(tmp_path):
     make(tmp_path, {("agn", 4): [0.08], ("agn", 16): [0.04]})
     assert answers(tmp_path)[0]["statements"][0].startswith("AGN (4 workers) leads.")
     make(tmp_path, {("adag", 4): [0.04]})
-    assert answers(tmp_path)[0]["statements"] == [
+    assert answers(tmp_path, target=0.4)[0]["statements"] == [
         "4 workers: AGN leads. Too few seeds for a verdict: ADAG takes 2.0 times as long."
     ]
 

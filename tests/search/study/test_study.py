@@ -9,7 +9,8 @@ from rich.console import Console
 
 from distopt.analysis.comparison.sources import gather
 from distopt.cli import main
-from distopt.search.study.carry_out import carry_out, plan_agenda
+from distopt.search.study.agenda import plan_agenda
+from distopt.search.study.carry_out import carry_out
 from distopt.search.study.file import CHECKS, read
 from distopt.search.study.plan import Study, plan
 from distopt.search.study.summary import collect_study
@@ -81,9 +82,9 @@ def test_a_study_opens_with_what_its_file_now_reports(study: Path, tmp_path: Pat
 
     study.write_text(FILE)
     planned = plan_study(str(study), [f"output={output}", "processes=1"], None)
-    first, second = carry_out(plan_agenda(planned), quiet)
-    assert "unfinished: 1 of 2 workloads are done" in collect_study(planned, [first]).notes[-1]
-    assert "unfinished" not in str(collect_study(planned, [first, second]).notes)
+    first, second = carry_out(agenda := plan_agenda(planned), quiet)
+    assert "unfinished: 1 of 2 workloads are done" in collect_study(planned, agenda, [first]).notes[-1]
+    assert "unfinished" not in str(collect_study(planned, agenda, [first, second]).notes)
 
 
 def test_there_is_no_advice_for_a_run_to_resume(capsys: pytest.CaptureFixture[str]) -> None:
@@ -103,7 +104,7 @@ def test_the_reference_of_a_study_need_not_be_its_first_optimizer(
 @pytest.mark.slow
 def test_optimizers_are_chosen_one_by_one(capsys: pytest.CaptureFixture[str], study: Path, tmp_path: Path) -> None:
     run = ["tune", str(study), f"output={tmp_path / 'out'}"]
-    assert main([*run, "optimizer=agn local=sgd,adam optimizer.window=5,10", "--cost"]) == 0
+    assert main([*run, "optimizer=agn local=choice(sgd,adam) optimizer.window=choice(5,10)", "--cost"]) == 0
     assert capsys.readouterr().out.startswith("1 optimizer on booth, bowl: about 12 runs")
     assert main([*run, "optimizer=agn,agn", "--cost"]) == 1
     assert "a list of different ones" in capsys.readouterr().err

@@ -1,4 +1,4 @@
-"""Workloads of a study try each other's best settings."""
+"""A workload of a study starts from the best settings of its neighbour."""
 
 import shutil
 
@@ -6,16 +6,16 @@ import pandas as pd
 import pytest
 from rich.console import Console
 
-from distopt.analysis.goal import Score
 from distopt.analysis.tuning.stored_study import read_study
-from distopt.analysis.tuning.tuned import Tuned
 from distopt.cli import main
 from distopt.errors import ConfigError
 from distopt.schema.overrides import Overrides
-from distopt.search.study.carry_out import carry_out, plan_agenda
+from distopt.search.study.agenda import plan_agenda
+from distopt.search.study.carry_out import carry_out
 from distopt.search.study.file import read
 from distopt.search.study.plan import Study
-from distopt.search.study.transfer import offered
+from distopt.search.tuning.protocol import find_start
+from distopt.search.tuning.scoring import Task
 
 HEAD = """\
 optimizers: [agn]
@@ -27,11 +27,10 @@ settings: launcher=sim model=booth dataset=none local=sgd workers=2 epochs=null 
 """
 WORKLOADS = """\
 workloads:
-  booth_stuck: optimizer.window=2 'local.learning_rate=interval(1e-6,2e-6)'
   booth_tuned: optimizer.window=2 'local.learning_rate=interval(0.02,0.021)'
+  booth_stuck: optimizer.window=2 'local.learning_rate=interval(1e-6,2e-6)'
 """
 SETTING = Overrides.parse(["optimizer.window=4", "local.learning_rate=0.02"])
-LENDER = Tuned("agn", 1, chosen=SETTING, final=(Score(1.0, "scored"),))
 
 
 def study_of(folder, text):
@@ -53,16 +52,16 @@ def test_a_stuck_search_takes_the_setting_of_a_related_workload(tmp_path):
     before = rows_without_runs()
     assert before.loc["booth_stuck", "time_to_target_s"] == float("inf")
 
+    shutil.rmtree(output)
     study_of(tmp_path, f"transfer: [booth_*]\n{WORKLOADS}")
     assert main(command) == 0
-    made = {name: len([*(output / name).glob("*/run.json")]) for name in before.index}
-    assert made == {"booth_stuck": 2, "booth_tuned": 0}  # one trial and its final run
+    assert len([*(output / "booth_stuck").glob("*/run.json")]) == 2  # one trial and its final run
     after = rows_without_runs()
     assert after["setting"].tolist() == [before.loc["booth_tuned", "setting"]] * 2
     assert after.loc["booth_stuck", "time_to_target_s"] < 0.5
     pd.testing.assert_series_equal(after.loc["booth_tuned"], before.loc["booth_tuned"])
     assert after.loc["booth_stuck", "fixed"] == "local=sgd optimizer.window=2"
-    assert [record.study.sources for record in read_study(output)] == [("booth_tuned",), ("booth_stuck",)]
+    assert [record.study.sources for record in read_study(output)] == [("booth_stuck",), ("booth_tuned",)]
 
     assert main(command) == 0
     assert not [*output.glob("booth_*")]
@@ -70,45 +69,38 @@ def test_a_stuck_search_takes_the_setting_of_a_related_workload(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_transfer_is_repeated_only_when_its_source_changes(tmp_path):
-    def chosen(workloads):
-        shutil.rmtree(tmp_path / "out" / "booth_stuck", ignore_errors=True)
-        study = study_of(tmp_path, f"transfer: [booth_*]\n{workloads}")
-        stuck, tuned = carry_out(plan_agenda(study), Console(quiet=True), any_code=True)
-        assert stuck.tuned[0].chosen == tuned.tuned[0].chosen
-        return stuck.tuned[0].chosen
-
-    first = chosen(WORKLOADS)
-    assert chosen(WORKLOADS) == first
-    assert not (tmp_path / "out" / "booth_stuck").exists()
-    assert chosen(WORKLOADS.replace("0.02,0.021", "0.03,0.031")) != first
+def test_each_repetition_starts_from_its_own_choice(tmp_path):
+    study = study_of(tmp_path, "transfer: ['*']\nsearches: 2\nworkloads:\n  a: workers=2\n  b: workers=3\n")
+    workloads = {name: each.merge({"trials": 3, "target": "null"}) for name, each in study.asked.workloads.items()}
+    first, second = carry_out(plan_agenda(Study(study.asked._replace(workloads=workloads))), Console(quiet=True))
+    assert first.tuned[0].chosen != first.tuned[1].chosen
+    assert [search.trials[0].setting for search in second.tuned] == [search.chosen for search in first.tuned]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("own", "lender", "expected"),
+    ("own", "is_taken"),
     [
-        ("cluster=wan", LENDER, {"b": SETTING}),
-        ("optimizer.window=2,4", LENDER, {"b": SETTING}),
-        ("optimizer.window=2,8", LENDER, {}),
-        ("optimizer.window=2", LENDER, {}),
-        ("batch_size=1,2", LENDER, {}),
-        ("cluster=wan", LENDER._replace(search=0), {}),
-        ("cluster=wan", Tuned("agn", 1), {}),
+        ("cluster=wan", True),
+        ("optimizer.window=2,4", True),
+        ("optimizer.window=2,8", False),
+        ("optimizer.window=2", False),
+        ("batch_size=1,2", False),
     ],
 )
-def test_only_the_same_repetition_lends_and_fixed_values_stay(tmp_path, own, lender, expected):
-    study = study_of(tmp_path, f"workloads:\n  a: {own}\n  b: workers=3\n")
-    assert offered(study.workload("a"), Tuned("agn", 1), [(study.workload("b"), [lender])]) == expected
+def test_a_start_has_all_searched_keys_and_leaves_fixed_values_alone(tmp_path, own, is_taken):
+    workload = study_of(tmp_path, f"workloads:\n  a: {own}\n").workload("a")
+    task = Task(workload.contenders[0], workload.settings, workload.goal)
+    assert find_start(task, SETTING) == (SETTING if is_taken else None)
 
 
 @pytest.mark.parametrize(
     ("value", "message"),
     [
         ("true", "transfer=true must be .*a list of patterns"),
-        ("[both_*]", r"both_\* matches no workload; give a pattern .* booth_stuck, booth_tuned"),
+        ("[both_*]", r"both_\* matches no workload; give a pattern .* booth_tuned, booth_stuck"),
         ("[booth_stuck, booth_tuned]", "booth_stuck matches only booth_stuck"),
-        ("[booth_*, '*']", r"\* and booth_\* both match booth_stuck"),
+        ("[booth_*, '*']", r"\* and booth_\* both match booth_tuned"),
     ],
 )
 def test_wrong_groups_are_refused(tmp_path, value, message):

@@ -54,7 +54,7 @@ def test_a_study_tunes_each_workload_for_its_own_goal(tmp_path, monkeypatch, cap
 
 
 def test_the_options_of_a_study_need_one(capsys):
-    assert main(["tune", "optimizer=agn", "--cost"]) != 0
+    assert main(["tune", "optimizer=agn", "--any-code"]) != 0
     assert "name its file first" in capsys.readouterr().err
 
 

@@ -132,7 +132,7 @@ def test_fewer_trials_are_a_finding_that_does_not_speak_against_the_own_win(allo
         assert (verdict(found, TIME, findings)[0] == leader) == (flagged in ([], [leader]))
 
 
-@pytest.mark.parametrize(("seeds", "kinds"), [(6, ["special"]), (3, [])])
+@pytest.mark.parametrize(("seeds", "kinds"), [(6, ["special"]), (3, ["special"]), (2, [])])
 def test_a_loss_to_a_special_case_in_final_values_needs_a_verdict(seeds, kinds):
     values = [0.9 + 0.001 * seed for seed in range(seeds)]
     worse = [value - 0.05 - 0.001 * (seed % 2) for seed, value in enumerate(values)]

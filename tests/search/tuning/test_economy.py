@@ -65,7 +65,7 @@ def test_final_runs_evaluate_all_points_of_few_samples_and_trials_are_logged(tmp
     assert {part: each["evaluate"]["samples"] for part, each in configs.items()} == {"validation": 500, "test": 500}
     assert {part: each["evaluate"]["points"] for part, each in configs.items()} == {"validation": 4, "test": 40}
     assert all(config["launcher"]["share_programs"] for config in configs.values())
-    assert "agn, trial 1, defaults: optimizer.window=10 " in (log := (tmp_path / "trials.log").read_text())
+    assert "agn, trial 1, defaults: local.b1=0.9 " in (log := (tmp_path / "trials.log").read_text())
     tune(words)
     assert (tmp_path / "trials.log").read_text() == log
 
@@ -81,7 +81,7 @@ def test_a_tuning_compiles_one_training_program_for_each_method(tmp_path, monkey
     monkeypatch.setattr(jax.stages.Lowered, "compile", note_name)
     monkeypatch.setattr(program_cache, "_programs", OrderedDict())
     words = "launcher=sim model=booth dataset=none optimizer=averaging,diloco local=adam workers=2 steps=16"
-    tune([*words.split(), "trials=2", "seeds=1", "final_seeds=1", f"output={tmp_path}"])
+    tune([*words.split(), "final_seeds=1", "local.learning_rate=0.1", f"output={tmp_path}"])
     log = (tmp_path / "trials.log").read_text()
     assert "local.clip_norm=0.5" in log
     assert "as averaging: optimizer.learning_rate=1 optimizer.momentum=0 " in log
@@ -123,14 +123,6 @@ def test_long_runs_keep_an_average_only_in_the_end():
     economy = plan_economy(contender, TIME, has_rivals=True)
     assert "evaluate.average" not in economy.of_all
     assert dict(economy.of_finals) == {"evaluate.average": "polynomial"}
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("goal", "share"), [(FINAL, "0.4"), (TIME._replace(equal=False), None)])
-def test_averaged_weights_raise_the_share_only_where_it_decides_the_points(monkeypatch, goal, share):
-    monkeypatch.setattr("distopt.training.evaluation.evaluation_budget.AMPLE", 0)
-    (contender,) = build_contenders(Overrides.parse(SMALL))
-    assert plan_economy(contender, goal, has_rivals=True).of_finals.get("evaluate.share") == share
 
 
 @pytest.mark.slow

@@ -6,7 +6,8 @@ from distopt.runner.progress import ProgressLine
 from distopt.search.tune import tune
 from distopt.search.tuning import final_stage
 
-RIVALS = "launcher=sim model=booth dataset=none optimizer=agn,downpour optimizer.window=1 local=sgd workers=2 steps=8"
+RIVALS = "launcher=sim model=booth dataset=none optimizer=agn,downpour optimizer.window=1 local=sgd"
+RIVALS += " workers=2 steps=8 target=70"
 
 
 @pytest.mark.slow

@@ -110,7 +110,7 @@ def test_a_shorter_window_is_found_whether_the_outer_step_must_fall_or_rise_with
 
 @pytest.mark.parametrize(
     ("metric", "first", "best", "is_scanned"),
-    [(LOSS, 3.1, 2.4, False), (LOSS, 3.1, 3.0, True), (ACCURACY, 0.8, 0.9, False), (ACCURACY, 0.1, 0.15, True)],
+    [(LOSS, 3.1, 2.4, False), (LOSS, 3.1, 3.09, True), (ACCURACY, 0.8, 0.9, False), (ACCURACY, 0.1, 0.13, True)],
     ids=["language model", "untrained loss", "imbalanced classes", "chance"],
 )
 def test_final_values_are_scanned_only_while_nothing_learns(metric, first, best, is_scanned):

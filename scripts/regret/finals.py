@@ -1,198 +1,245 @@
-"""How often a tuning for final values errs: `python -m scripts.regret.finals`.
+"""Regret and error rates of a tuning for final values: `python -m scripts.regret.finals`.
 
-Copies of one method, whose learning rates have different units, are searched as `distopt tune` would. Two of them then
-go through the final stage, with a known gap added to the values of one. MNIST must be in the cache or `$DISTOPT_DATA`.
+Synchronous SGD and DiLoCo are searched as `distopt tune` would, DiLoCo along a curve over the workers. Pairs of
+searches then go through the final stage, after their losses are scaled so that the methods' best settings have a known
+ratio. MNIST must be in the cache or `$DISTOPT_DATA`.
 """
 
 import argparse
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
+from itertools import combinations, product
 from pathlib import Path
+from statistics import fmean
 from typing import Any, NamedTuple
 
-import jax
 import numpy as np
+import optuna
 import pandas as pd
 
-from distopt.analysis.goal import Goal, Score
-from distopt.analysis.tuning.tuned import Trial, Tuned
+from distopt.analysis.goal import DEADLINE, Goal, Score
+from distopt.analysis.tuning.contest import rank_searches
+from distopt.analysis.tuning.tuned import SEARCHES, Trial, Tuned
 from distopt.analysis.verdicts import Verdict
-from distopt.config import compose, validate
-from distopt.datasets.dataset import whole
-from distopt.metrics.looks import LOOKS
-from distopt.records import ACCURACY, LOSS
-from distopt.schema.overrides import Overrides
-from distopt.search.tuning.contenders import build_contenders
-from distopt.search.tuning.proposals import Proposer
+from distopt.metrics.convergence import Curve
+from distopt.records import LOSS
+from distopt.schema.overrides import NO_OVERRIDES, Overrides
+from distopt.search.tuning.contenders import Contender, build_contenders
+from distopt.search.tuning.economy import Economy
+from distopt.search.tuning.final_stage import add_seeds
 from distopt.search.tuning.scoring import Scorer, Task
 from distopt.search.tuning.search import Search
-from distopt.search.tuning.settings import COORDINATE, Settings
+from distopt.search.tuning.settings import read_settings
+from distopt.search.tuning.special import special_cases
+from distopt.search.tuning.stages import search_coordinates
 from distopt.search.tuning.starts import build_domain
 from distopt.system import process
-from distopt.training import building
-from scripts.regret.searches import QUIET, decide_pair
-from scripts.tools import plain_training
-from scripts.tools.plain_training import Hyperparameters, Method
+from scripts.regret.final_values import DEFAULTS, QUARTERS, WINDOW, Runs, build_classifier, build_gpt
+from scripts.regret.searches import QUIET
 
-STEPS, BATCH_SIZE, HIDDEN = 150, 16, 32  # of the MLP
-ADAM = Method(is_synchronous=True, has_adam=True)
-TRIALS = (12, Settings().trials)
-#: the true gap as a share of the final value, and the share of the worse method's runs that end untrained
-CASES = ((0.0, 0.0), (0.02, 0.0), (0.05, 0.0), (0.2, 0.0), (0.05, 0.1))
-FINAL_SEEDS = range(10**8, 10**8 + LOOKS[-1])  # which all copies share
-
-Train = Callable[[float, float, int, str], dict[str, float]]  # from rate, momentum, seed and half to final values
+PROBLEMS = {"classifier": build_classifier, "gpt": build_gpt}  # develop the search on the first
+GOAL = Goal(LOSS, "validation")
+SETTINGS = read_settings(Overrides({"sampler": "coordinate"}))[0]
+GAP, TOLERANCE = 1.03, 0.005
+CHOOSING, MEASURING = range(10**8, 10**8 + 6), range(2 * 10**8, 2 * 10**8 + 16)  # seeds that no search has
+TIMES = np.linspace(0, 1, QUARTERS + 1)
 
 
-class Problem(NamedTuple):
-    """What is tuned."""
+class Method(NamedTuple):
+    """What is searched."""
 
-    method: str  # as overrides
-    goal: Goal
-    train: Train
-
-
-def train_quadratic(rate: float, momentum: float, seed: int, half: str) -> dict[str, float]:
-    """Return the loss after 20 steps of SGD on an ill-conditioned quadratic, whose best rate is nearly unstable."""
-    del momentum, half
-    random = np.random.default_rng(seed)
-    curvatures = np.geomspace(1, 10, 10)
-    position = random.normal(size=10)
-    for _ in range(20):
-        position -= rate * (curvatures * position + 0.03 * random.normal(size=10))
-    return {"loss": float(curvatures @ position**2 / 2)}
+    workers: int  # of DiLoCo; 0: synchronous SGD
+    units: Mapping[
+        str, float
+    ] = {}  # of a copy: the factors between the numbers that it is given and those that it uses
+    neighbour: str | None = None  # from whose best setting it starts
 
 
-def build_trainer(dataset: str, pooling: int) -> Train:
-    """Return what trains an MLP with Adam on images, of which `pooling` pixels along each side become one feature."""
-    halves = {}
-    for half in ("validation", "test"):
-        data = building.build(validate(compose([f"dataset={dataset}", f"held_out={half}"]))).problem.dataset
-        assert data is not None
-        halves[half] = _pool_pixels(whole(data.validation), pooling, 1000)
-        samples = _pool_pixels(whole(data.train), pooling, 5000)
-
-    @jax.jit
-    def compute_finals(setting: Hyperparameters, weights: Any, batches: Any, held_out: Any) -> Any:
-        def take_step(_: int, state: plain_training.State) -> plain_training.State:
-            return plain_training.train_round(ADAM, setting, state, samples, batches)
-
-        state = jax.lax.fori_loop(0, STEPS, take_step, plain_training.start_run(ADAM, weights, 1))
-        return plain_training.evaluate(state.center, held_out)
-
-    def train(rate: float, momentum: float, seed: int, half: str) -> dict[str, float]:
-        weights = plain_training.draw_weights(seed, (samples[0].shape[1], HIDDEN, 10))
-        batches = plain_training.draw_batches(seed, [np.arange(len(samples[1]))], STEPS, BATCH_SIZE)
-        loss, accuracy = compute_finals(Hyperparameters(1, rate, b1=momentum), weights, batches, halves[half])
-        return {"loss": float(loss), "accuracy": float(accuracy)}
-
-    return cache(train)
+METHODS = {
+    "synchronous": Method(0),
+    "diloco 2": Method(2),
+    "diloco 4": Method(4, neighbour="diloco 2"),
+    "diloco 8": Method(8, neighbour="diloco 4"),
+    "synchronous, high rate": Method(0, {"local.learning_rate": 300}),
+    "diloco 2, low rate": Method(2, {"local.learning_rate": 1 / 30}),
+    "diloco 2, high outer rate": Method(2, {"optimizer.learning_rate": 30}),
+}
 
 
-def _pool_pixels(samples: Any, pooling: int, most: int) -> tuple[jax.Array, jax.Array]:
-    kept = np.random.default_rng(0).permutation(len(samples[1]))[:most]
-    images, labels = (np.asarray(array)[kept] for array in samples)
-    side = math.isqrt(images[0].size) // pooling
-    features = images.reshape(-1, side, pooling, side, pooling).mean((2, 4), dtype=np.float32)
-    return jax.device_put(features.reshape(len(labels), -1)), jax.device_put(labels)
+def convert_units(setting: Mapping[str, Any], method: Method) -> dict[str, float]:
+    """Return the numbers with which a method trains."""
+    return {key: float(setting.get(key, default)) * method.units.get(key, 1) for key, default in DEFAULTS.items()}
 
 
-def list_problems() -> Iterator[tuple[str, Problem]]:
-    """Yield the problems by name. MNIST is held out: do not develop the rule on it."""
-    sgd, adam = "optimizer=averaging optimizer.window=1 local=sgd", "optimizer=synchronous optimizer.window=1"
-    yield "quadratic loss", Problem(sgd, Goal(LOSS, "train"), train_quadratic)
-    for dataset, pooling in (("digits", 1), ("mnist", 4)):
-        train = build_trainer(dataset, pooling)
-        for metric in (ACCURACY, LOSS):
-            yield f"{dataset} {metric.name}", Problem(adam, Goal(metric, "validation"), train)
+class PlainScorer(Scorer):
+    """Trains without run folders. The samples of a score are the quarters that its run has taken."""
 
-
-class CopyScorer(Scorer):
-    """Trains without run folders, with a learning rate in units of its own."""
-
-    def __init__(self, task: Task, problem: Problem) -> None:
+    def __init__(self, task: Task, runs: Runs, method: Method) -> None:
         super().__init__(task, QUIET)
-        self._problem = problem
-        self._unit = 2 ** np.random.default_rng(task.search).uniform(-1, 1)
+        self._runs, self._method = runs, method
 
     def scores(self, asked: Sequence[Overrides], seeds: range, goal: Goal, part: str) -> list[tuple[Score, ...]]:
         """Train some settings with every seed."""
-        return [tuple(self._score(setting, seed, goal, part) for seed in seeds) for setting in asked]
+        del goal
+        return [tuple(self._score(setting, seed, part) for seed in seeds) for setting in asked]
 
     def note(self, trial: Trial, origin: str) -> None:
         """Keep no journal."""
 
-    def _score(self, setting: Overrides, seed: int, goal: Goal, half: str) -> Score:
-        rate = self._unit * float(setting["local.learning_rate"])
-        value = self._problem.train(rate, float(setting.get("local.b1", 0)), seed, half)[goal.metric.name]
-        return Score(value, "scored", value, samples=1) if math.isfinite(value) else Score(goal.worst, samples=1)
+    def _score(self, setting: Overrides, seed: int, half: str) -> Score:
+        curve = self._runs.read_curve(self._method.workers, convert_units(setting, self._method), seed, half)
+        name = f"{setting} {seed}"
+        self._curves[name] = Curve(TIMES, np.array(curve))
+        for quarters, (time, loss) in enumerate(zip(TIMES, curve, strict=True)):
+            if math.isinf(loss):
+                return Score(math.inf, first=curve[0], samples=quarters)
+            if time >= float(setting.get(DEADLINE, math.inf)) and loss > float(setting["stop.target"]):
+                return Score(math.inf, "pruned", loss, first=curve[0], samples=quarters)
+        return Score(curve[-1], "scored", curve[-1], first=curve[0], samples=QUARTERS, folder=name)
 
 
-def search_copies(problem: Problem, trials: int, count: int) -> Iterator[Tuned]:
-    """Yield the search of each copy, with the runs of its setting on all `FINAL_SEEDS` as its final runs."""
-    (contender,) = build_contenders(Overrides.parse(problem.method))
-    contender = contender.limit_momenta(at_server=True, at_workers=False)  # the plain loop has no second start
-    is_valid = cache(lambda pair: contender.accepts(dict([pair])))  # these methods check each value by itself
-    domain = build_domain(contender)._replace(accepts=lambda setting: all(map(is_valid, setting.items())))
-    settings = Settings(trials=trials, sampler=COORDINATE)
-    for number in range(count):
-        task = Task(contender, settings, problem.goal, number)
-        scorer = CopyScorer(task, problem)
-        search = Search(task, QUIET, scorer=scorer)
-        search.follow(Proposer(domain, problem.goal, search).propose(settings.restarts, number))
-        chosen = search.select(domain)
-        assert chosen is not None
-        (final,) = scorer.scores([chosen], FINAL_SEEDS, problem.goal, "test")
-        yield search.tuned._replace(search=0, chosen=chosen, final=final)
+@cache
+def build_contender(has_outer: bool) -> Contender:
+    """Return DiLoCo or synchronous SGD, whose window is not searched."""
+    method = f"optimizer=diloco optimizer.window={WINDOW}" if has_outer else "optimizer=synchronous optimizer.window=1"
+    return build_contenders(Overrides.parse(method))[0]
 
 
-def draw_verdict(copies: Sequence[Tuned], goal: Goal, case: tuple[float, float], random: np.random.Generator) -> str:
-    """Return the verdict of a tuning of two copies, of which the second is made worse; `reversed` if it is ahead."""
-    gap, collapsed_share = case
-    seeds = random.permutation(len(FINAL_SEEDS))
-    better, worse = (copies[i] for i in random.choice(len(copies), 2, replace=False).tolist())
-    untrained = 0.1 if goal.metric == ACCURACY else math.log(10)
-    runs = {"better": [better.final[seed] for seed in seeds], "worse": []}
-    for seed in seeds:
-        value = untrained if random.random() < collapsed_share else (1 + goal.sign * gap) * worse.final[seed].value
-        runs["worse"].append(worse.final[seed]._replace(value=value))
+def search_method(
+    runs: Runs, method: Method, number: int, start: Overrides | None, baseline: Tuned | None
+) -> tuple[Task, Tuned]:
+    """Return a search, with the runs of its setting on all seeds that measure it as its final runs."""
+    contender = build_contender(bool(method.workers))
+    settings = SETTINGS if start is None else SETTINGS.follow_neighbour()
+    task = Task(contender, settings, GOAL, number, Economy(stops_hopeless=True), start)
+    scorer = PlainScorer(task, runs, method)
+    search = Search(task, QUIET, scorer=scorer)
+    search_coordinates(task, search)
+    if method.workers:
+        assert baseline is not None
+        found = {contender.label: search.tuned, baseline.label: baseline}
+        for setting in special_cases(contender, [build_contender(False), contender], found, GOAL)[0].values():
+            own_units = {key: f"{float(setting[key]) / unit:.3g}" for key, unit in method.units.items()}
+            search.attempt([setting.merge(own_units)], "special case")
+    chosen = search.select(build_domain(contender))
+    final = scorer.scores([chosen], MEASURING, GOAL, "test")[0] if chosen else ()
+    return task._replace(search=0), search.tuned._replace(search=0, chosen=chosen, final=final)
 
-    pair = {"better": better, "worse": worse}
-    last = decide_pair({label: tuned._replace(final=tuple(runs[label])) for label, tuned in pair.items()}, goal)
-    is_reversed = gap and last.name == "better" and last.gap.verdict is Verdict.BEHIND
-    return "reversed" if is_reversed else str(last.gap.verdict)
+
+def search_densely(runs: Runs, workers: int, known: Sequence[Mapping[str, float]], trials: int) -> list[float]:
+    """Return the measured losses of the best setting. It is one of the `known` ones, or the best of many by TPE."""
+
+    def average(setting: Mapping[str, float], seeds: Sequence[int]) -> float:
+        return fmean(runs.read_curve(workers, setting, seed, "validation")[-1] for seed in seeds)
+
+    def try_setting(trial: optuna.Trial) -> float:
+        setting = {"local.learning_rate": trial.suggest_float("rate", 1e-3, 0.3, log=True)}
+        setting["local.b1"] = trial.suggest_float("b1", 0, 0.98)
+        if trial.suggest_categorical("second start", [False, True]):
+            setting |= {"local.b2": 0.98, "local.clip_norm": 0.5}
+        if workers:
+            setting["optimizer.learning_rate"] = trial.suggest_float("outer rate", 0.1, 3, log=True)
+            setting["optimizer.momentum"] = trial.suggest_float("momentum", 0, 0.95)
+        trial.set_user_attr("setting", setting)
+        return min(average(setting, [SEARCHES - 1 - trial.number % 4]), 100.0)
+
+    optuna.logging.set_verbosity(optuna.logging.ERROR)
+    study = optuna.create_study(sampler=optuna.samplers.TPESampler(seed=0, multivariate=True))
+    study.optimize(try_setting, trials if workers else trials // 2)
+    sampled = [trial.user_attrs["setting"] for trial in sorted(study.trials, key=lambda trial: trial.value or 0.0)[:12]]
+    best = min([*sampled, *known], key=lambda setting: average(setting, CHOOSING))
+    return [runs.read_curve(workers, best, seed, "test")[-1] for seed in MEASURING]
 
 
-def measure_errors(copies: Sequence[Tuned], goal: Goal, draws: int) -> Iterator[dict[str, float]]:
-    """Yield the share of each verdict in each of the `CASES`."""
+def find_behind(pair: Mapping[str, tuple[Task, Tuned, float]], random: np.random.Generator) -> str | None:
+    """Return who is behind in a tuning of two searches, each with a factor of its losses."""
+    seeds, pools, contest = random.permutation(len(MEASURING)), {}, []
+    for label, (task, tuned, factor) in pair.items():
+        runs = [tuned.final[seed] for seed in seeds] if tuned.final else []
+        pools[label] = tuple(run._replace(value=factor * run.value) for run in runs)
+        first = tuned._replace(label=label, final=pools[label][: SETTINGS.final_seeds])
+        contest.append((task._replace(contender=Contender(label, NO_OVERRIDES, {})), first))
+
+    def extend(calls: Sequence[tuple[Task, Tuned, int]]) -> list[Tuned]:
+        wanted = [(tuned, len(tuned.final) + count) for _, tuned, count in calls]
+        return [tuned._replace(final=(pools[tuned.label] * 3)[:count]) for tuned, count in wanted]
+
+    last = rank_searches(add_seeds([contest], extend)[0], GOAL).places[1]
+    return last.name if last.gap.verdict is Verdict.BEHIND else None
+
+
+def measure_rates(
+    searches: Mapping[str, Sequence[tuple[Task, Tuned]]], best: Mapping[int, Sequence[float]]
+) -> dict[str, float]:
+    """Return the share of the tunings of each kind that call a method behind."""
     random = np.random.default_rng(0)
-    for gap, collapsed in CASES:
-        verdicts = [draw_verdict(copies, goal, (gap, collapsed), random) for _ in range(draws)]
-        shares = {name: verdicts.count(name) / draws for name in ("behind", "level", "open", "reversed")}
-        yield {"gap": gap, "collapsed": collapsed, **shares}
+
+    def list_behind(one: str, other: str, gap: float) -> Iterator[str | None]:
+        factor = gap * fmean(best[METHODS[one].workers]) / fmean(best[METHODS[other].workers])
+        for first, second in product(searches[one], searches[other]):
+            yield find_behind({one: (*first, 1.0), other: (*second, factor)}, random)
+
+    said: dict[str, list[bool]] = {"equals behind": [], "copy behind": [], "gap found": [], "gap reversed": []}
+    originals = [name for name in searches if not METHODS[name].units]
+    for pair in combinations(originals, 2):
+        said["equals behind"] += map(bool, list_behind(*pair, 1))
+        for better, worse in (pair, pair[::-1]):
+            behind = list(list_behind(better, worse, GAP))
+            said["gap found"] += [name == worse for name in behind]
+            said["gap reversed"] += [name == better for name in behind]
+    for copy in sorted(searches.keys() - originals):
+        said["copy behind"] += map(bool, list_behind(copy.partition(",")[0], copy, 1))
+    return {kind: fmean(answers) for kind, answers in said.items() if answers}
+
+
+def list_regrets(
+    searches: Mapping[str, Sequence[tuple[Task, Tuned]]], best: Mapping[int, Sequence[float]]
+) -> Iterator[dict[str, Any]]:
+    """Yield a row for each search. Regret and noise are shares of the dense search's loss."""
+    for name, own in searches.items():
+        losses = best[METHODS[name].workers]
+        for _, tuned in own:
+            found = {
+                "regret": GOAL.value(tuned.final) / fmean(losses) - 1,
+                "noise": np.std(losses, ddof=1) / fmean(losses),
+            }
+            yield {"method": name, "whole_runs": tuned.samples / QUARTERS, **found, "setting": str(tuned.chosen)}
+
+
+def measure_problem(runs: Runs, count: int, dense_trials: int) -> tuple[pd.DataFrame, dict[str, float]]:
+    """Return the regrets of `count` searches of each method, and the rates."""
+    searches: dict[str, list[tuple[Task, Tuned]]] = {}
+    for name, method in METHODS.items():
+        starts = [tuned.chosen for _, tuned in searches[method.neighbour]] if method.neighbour else [None] * count
+        baselines = [tuned for _, tuned in searches["synchronous"]] if method.workers else [None] * count
+        searches[name] = [search_method(runs, method, i, starts[i], baselines[i]) for i in range(count)]
+    known: dict[int, list[dict[str, float]]] = {}
+    for name, method in METHODS.items():
+        chosen = [convert_units(tuned.chosen, method) for _, tuned in searches[name] if tuned.chosen]
+        known.setdefault(method.workers, []).extend(chosen)
+    best = {workers: search_densely(runs, workers, settings, dense_trials) for workers, settings in known.items()}
+    return pd.DataFrame(list_regrets(searches, best)), measure_rates(searches, best)
 
 
 def main() -> None:
-    """Measure all problems, keep the shares of the verdicts, and print them."""
+    """Measure the problems, keep the regrets and the rates, and print them."""
     parser = argparse.ArgumentParser(prog="python -m scripts.regret.finals", description=__doc__)
-    parser.add_argument("--copies", type=int, default=16, help="searches on each problem, for each number of trials")
-    parser.add_argument("--draws", type=int, default=200, help="tunings of two copies, for each case")
+    parser.add_argument("problems", nargs="*", choices=PROBLEMS, help="default: all")
+    parser.add_argument("--searches", type=int, default=6, help="of each method")
+    parser.add_argument("--dense-trials", type=int, default=200, help="of the dense search of DiLoCo")
     parser.add_argument("--results", type=Path, default=Path(__file__).parents[2] / "results" / "published" / "regret")
     args = parser.parse_args()
-    if args.copies < 2 or args.draws < 1:
-        parser.error("give at least --copies=2 and --draws=1")
+    if args.searches < 1 or args.dense_trials < 2:
+        parser.error("give at least --searches=1 and --dense-trials=2")
     process.set_up()
-    rows = []
-    for name, problem in list_problems():
-        for trials in TRIALS:
-            copies = list(search_copies(problem, trials, args.copies))
-            rows += [
-                {"problem": name, "trials": trials, **row} for row in measure_errors(copies, problem.goal, args.draws)
-            ]
-    table = pd.DataFrame(rows)
-    table.to_csv(args.results / "finals.csv", index=False, float_format="%.3g")
-    print(table.to_string(index=False))
+    for name in args.problems or PROBLEMS:
+        regrets, rates = measure_problem(Runs(PROBLEMS[name]()), args.searches, args.dense_trials)
+        regrets.to_csv(args.results / f"finals_{name}.csv", index=False, float_format="%.4g")
+        pd.Series(rates, name="share").to_csv(args.results / f"finals_{name}_rates.csv", float_format="%.3g")
+        regrets["is_good"] = regrets["regret"] <= np.maximum(TOLERANCE, regrets["noise"])
+        means = regrets.groupby("method", sort=False)[["whole_runs", "regret", "noise", "is_good"]].mean()
+        print(name, means.round(4).to_string(), pd.Series(rates).round(3).to_string(), sep="\n", flush=True)
 
 
 if __name__ == "__main__":

@@ -6,7 +6,8 @@ import jax
 import numpy as np
 import pytest
 
-from scripts.regret import finals, rates
+from distopt.search.tuning.scoring import Task
+from scripts.regret import final_values, finals, rates
 from scripts.regret.curves import Curves, Problem, snap_to_grid
 from scripts.tools import plain_training as plain
 from scripts.tools.plain_training import Hyperparameters
@@ -42,14 +43,37 @@ def test_a_cached_curve_is_pruned_and_then_extended(tmp_path):
     assert extended[:3] == Curves(problem, tmp_path / "curves.json").score(chosen, 99, "wan")[:3]
 
 
+def build_regression():
+    features = np.random.default_rng(0).normal(size=(64, 3)).astype(np.float32)
+    samples = jax.device_put((features, features @ np.float32([1, -2, 3]) + np.cos(np.arange(64, dtype=np.float32))))
+
+    def compute_loss(weights, batch):
+        return ((batch[0] @ weights - batch[1]) ** 2).mean()
+
+    halves = dict.fromkeys(["validation", "test"], samples)
+    return final_values.Problem(lambda _: np.zeros(3, np.float32), compute_loss, samples, halves, np.arange(64), 80, 8)
+
+
 @pytest.mark.slow
-def test_copies_on_a_quadratic_are_seldom_behind_and_a_collapsing_one_is_never_level():
-    _, problem = next(finals.list_problems())
-    copies = list(finals.search_copies(problem, trials=30, count=3))
-    assert len({copy.final[0].value for copy in copies}) == 3, "their units differ"
-    equal, *_, collapsing = finals.measure_errors(copies, problem.goal, draws=10)
-    assert equal["behind"] <= 0.1
-    assert collapsing["level"] == 0
+def test_diloco_with_one_worker_and_a_plain_outer_step_is_synchronous_sgd():
+    runs, setting = final_values.Runs(build_regression()), {"local.learning_rate": 0.1}
+    plain_outer = {"optimizer.learning_rate": 1, "optimizer.momentum": 0}
+    expected = runs.read_curve(0, setting, 0, "test")
+    assert runs.read_curve(1, setting | plain_outer, 0, "test") == pytest.approx(expected, rel=1e-4)
+    assert expected[-1] < 0.1 * expected[0]
+    assert runs.read_curve(1, setting, 0, "test")[1:] != pytest.approx(expected[1:], rel=1e-2)
+
+
+@pytest.mark.slow
+def test_rates_of_final_values_count_the_verdicts_on_searches_with_known_losses():
+    def make_search(loss):
+        losses = [loss * (1 + seed / 10_000) for seed in range(len(finals.MEASURING))]
+        return Task(finals.build_contender(False), finals.SETTINGS, finals.GOAL), search("", *losses)
+
+    searches = {"synchronous": [make_search(2.0)], "diloco 2": [make_search(3.0), make_search(3.3)]}
+    searches["synchronous, high rate"] = [make_search(2.0)] * 3 + [make_search(2.5)]
+    found = finals.measure_rates(searches, {0: [2.0], 2: [3.0]})
+    assert found == {"equals behind": 0.5, "copy behind": 0.25, "gap found": 0.75, "gap reversed": 0.25}
 
 
 def test_rates_count_the_verdicts_on_searches_with_known_times():

@@ -71,6 +71,16 @@ def judge_trend(first: Standings, last: Standings, contender: str) -> Trend | No
     return Trend.OPEN
 
 
+def changes_lead(first: Standings, last: Standings, contender: str) -> bool:
+    """Return whether a contender is clearly ahead of the reference at one point, and clearly behind at the other."""
+    verdicts = set()
+    for standings in (first, last):
+        place, reference = standings.find_place(contender), standings.find_place(standings.reference)
+        if place and reference:
+            verdicts.add(place.entry.scores.judge(reference.entry.scores))
+    return verdicts == {str(Verdict.AHEAD), str(Verdict.BEHIND)}
+
+
 def _list_shares(standings: Standings, contender: str) -> tuple[dict[tuple[int, int], float], float]:
     """Return a contender's loss in each paired run, and its allowance, as shares of the reference's mean."""
     place, reference = standings.find_place(contender), standings.find_place(standings.reference)

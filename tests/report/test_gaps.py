@@ -29,6 +29,7 @@ def place_point(percent, metric=LOSS, **point):
         (LOSS, 5, 5.5, "the gap of DiLoCo shows no decided change (+5.0 % to +5.5 %)"),
         (LOSS, -6, -1, "the lead of DiLoCo shrinks (-6.0 % to -1.0 %)"),
         (LOSS, -3, 3, "the lead of DiLoCo turns into a gap (-3.0 % to +3.0 %)"),
+        (LOSS, -0.2, 12, "the gap of DiLoCo grows (-0.2 % to +12.0 %)"),  # it has no clear lead to lose
         (ACCURACY, -1, -6, "the gap of DiLoCo grows (-1.0 % to -6.0 %)"),
         (ACCURACY, -3, 3, "the gap of DiLoCo turns into a lead (-3.0 % to +3.0 %)"),
     ],
@@ -42,9 +43,9 @@ def test_each_key_gets_a_statement_that_is_true_at_each_value_of_the_other():
     percents = {(2, 8): 2, (2, 32): 2, (4, 8): 9, (4, 32): 5}
     curve = [place_point(percent, workers=workers, epochs=epochs) for (workers, epochs), percent in percents.items()]
     assert list(describe_trends(curve, Names())) == [
-        "From 2 workers to 4 workers, the gap of DiLoCo grows with 8 epochs and 32 epochs.",
-        "From 8 epochs to 32 epochs, the gap of DiLoCo shows no decided change with 2 workers (+2.0 % to +2.0 %), "
-        "and its gap shrinks with 4 workers (+9.0 % to +5.0 %).",
+        "From 2 workers to 4 workers, the gap of DiLoCo grows at 8 epochs and 32 epochs.",
+        "From 8 epochs to 32 epochs, the gap of DiLoCo shows no decided change at 2 workers (+2.0 % to +2.0 %), "
+        "and its gap shrinks at 4 workers (+9.0 % to +5.0 %).",
     ]
 
 

@@ -172,6 +172,17 @@ def test_the_answer_has_the_gaps_and_bytes_of_the_final_runs(capsys):
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("in_empty_folder")
+def test_the_lines_of_two_keys_have_titles():
+    grid = "workers=2,4 by=optimizer.window optimizer.window=2,8 trials=1 final_seeds=1"
+    assert main(["tune", *STANDARD.split(), *grid.split()]) == 0
+    (legend,) = distopt.plot("tuning")["gap"].legends
+    names = [text.get_text() for text in legend.get_texts()]
+    assert len([name for name in names if name.startswith("DiLoCo, ")]) == 2, names
+    assert not [name for name in names if "=" in name]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("in_empty_folder")
 def test_diloco_with_one_worker_is_tried_as_the_best_synchronous_run():
     result = distopt.tune(STANDARD, "workers=1 trials=3 final_seeds=1", progress=False)
     diloco, synchronous = result.records[0].searches

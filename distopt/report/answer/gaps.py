@@ -3,7 +3,7 @@
 import math
 from collections.abc import Iterator, Sequence
 
-from distopt.analysis.gaps import Trend, has_gaps, judge_trend, list_ends, measure_difference
+from distopt.analysis.gaps import Trend, changes_lead, has_gaps, judge_trend, list_ends, measure_difference
 from distopt.analysis.labels import Label
 from distopt.analysis.pairs import assign_letters
 from distopt.analysis.standings import Ranking, Standings
@@ -98,7 +98,7 @@ def _list_trend_clauses(rows: dict[Label, Ends], rival: str, names: Names) -> li
         subject = f"its {noun}" if clauses else f"the {noun} of {names.name_in_sentence(rival)}"
         words = [subject, predicate]
         if own[0]:
-            words.append(f"with {join_names([names.name_heading(row) for row in own], len(own))}")
+            words.append(f"at {join_names([names.name_heading(row) for row in own], len(own))}")
         if len(own) == 1:
             before, after = _format_percents([_read_percent(each, rival) for each in rows[own[0]]])
             words.append(f"({before} % to {after} %)")
@@ -116,7 +116,7 @@ def _name_trend(trend: Trend, ends: Ends, rival: str) -> tuple[str, str]:
     before, after = (sign * _read_percent(each, rival).value for each in ends)
     if trend is Trend.OPEN:
         return "gap", "shows no decided change"
-    if before * after < 0:
+    if changes_lead(*ends, rival):
         return ("lead", "turns into a gap") if trend is Trend.WORSENS else ("gap", "turns into a lead")
     if before + after < 0:
         return "lead", "shrinks" if trend is Trend.WORSENS else "grows"

@@ -1,6 +1,6 @@
 """The first figure of a curve of final values: each method's value, its gap to the reference, and what it has sent."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 import numpy as np
 import pandas as pd
@@ -37,7 +37,7 @@ def draw_gaps(tuning: TuningResult, configurations: Sequence[Configuration]) -> 
     reference = current().names.name_in_sentence(tuning.records[0].standings.reference)
     results = [Result(name_goal(goal), goal.metric.better), Result(f"gap to {reference} (%)", goal.metric.better)]
     results += [Result("data sent, up and down")] if sent["value"].gt(0).any() else []
-    with knowing(lines["line"].tolist()):
+    with knowing(_label_lines(tuning)):
         looks = dict(zip(lines["line"], choose_looks(lines["rival"].tolist()), strict=True))
         figure, panels = _lay_out(len(results), list(looks))
         for axes, points, result in zip(panels, (finals, gaps, sent), results, strict=False):
@@ -53,13 +53,24 @@ def draw_gaps(tuning: TuningResult, configurations: Sequence[Configuration]) -> 
     return figure
 
 
+def _label_lines(tuning: TuningResult) -> Iterator[Label]:
+    """Yield the labels of each method at each value of the other key; a data frame keeps only their texts."""
+    for record in tuning.records:
+        for place in record.standings.places:
+            yield label_row(place.name, _label_other_keys(tuning, record))
+
+
+def _label_other_keys(tuning: TuningResult, record: Record) -> Label:
+    return Label("", {key: record.point[key] for key in tuning.keys[:-1]})
+
+
 def _tabulate_points(tuning: TuningResult, configurations: Sequence[Configuration]) -> list[pd.DataFrame]:
     """Return the points of the three panels. A method with the same runs at all values is a horizontal line."""
-    *other_keys, key = tuning.keys
+    key = tuning.keys[-1]
     has_numbers = is_numeric(tuning.list_values(key))
     rows: dict[Label, list[Record]] = {}
     for record in tuning.records:
-        rows.setdefault(Label("", {other: record.point[other] for other in other_keys}), []).append(record)
+        rows.setdefault(_label_other_keys(tuning, record), []).append(record)
     everywhere = find_references(tuning.records)
     finals, gaps, sent = [], [], []
     for row, records in rows.items():
@@ -111,8 +122,11 @@ def _mark_gaps(axes: Axes, gaps: pd.DataFrame) -> None:
     """Write the gaps of an only line in the metric's unit. Those of several would overlap, and are in the table."""
     if gaps["line"].nunique() > 1 or not pd.api.types.is_numeric_dtype(gaps["x"]):
         return
-    for point in gaps.dropna(subset="value").to_dict("records"):
-        is_last = point["x"] == gaps["x"].max()
-        offset, side = ((-4, 3), "right") if is_last else ((4, -8), "left")
-        text = f"{point['absolute']:+.2g}"
-        axes.annotate(text, (point["x"], point["value"]), offset, textcoords="offset points", fontsize=6, ha=side)
+    points = gaps.dropna(subset="value").sort_values("x").to_dict("records")
+    for i, point in enumerate(points):
+        is_last = point is points[-1]
+        neighbour = points[i - 1 if is_last else i + 1]
+        across, side = (-4, "right") if is_last else (4, "left")
+        up = -8 if neighbour["value"] > point["value"] else 3  # away from the line
+        text, place = f"{point['absolute']:+.2g}", (point["x"], point["value"])
+        axes.annotate(text, place, (across, up), textcoords="offset points", fontsize=6, ha=side)

@@ -9,7 +9,7 @@ import numpy as np
 
 from distopt.analysis.evidence import choose_margin, judge_final_differences, subtract_paired
 from distopt.analysis.labels import Label, is_numeric
-from distopt.analysis.standings import Standings
+from distopt.analysis.standings import Place, Standings
 from distopt.analysis.verdicts import Verdict
 from distopt.metrics.statistics import UNKNOWN, Interval
 
@@ -34,11 +34,20 @@ def has_gaps(standings: Standings) -> bool:
     return bool(standings.reference) and standings.is_contested and not standings.measure.is_timed
 
 
+def _find_pair(standings: Standings, contender: str) -> tuple[Place, Place] | None:
+    """Return the places of a rival and of the reference; None unless both have a result."""
+    place = standings.find_place(contender)
+    reference = standings.find_place(standings.reference)
+    if place is None or reference is None or place is reference or place.estimate.setback or reference.estimate.setback:
+        return None
+    return place, reference
+
+
 def measure_difference(standings: Standings, contender: str) -> Difference:
     """Return a contender's gap; it is unknown for the reference itself, and if either has no result."""
-    place, reference = standings.find_place(contender), standings.find_place(standings.reference)
-    if place is None or reference is None or place is reference or place.estimate.setback or reference.estimate.setback:
+    if not (pair := _find_pair(standings, contender)):
         return Difference()
+    place, reference = pair
     absolute = subtract_paired(place.entry.scores.units, reference.entry.scores.units)
     size = abs(reference.estimate.interval.value)
     return Difference(absolute, Interval(*(100 * end / size for end in absolute)) if size else UNKNOWN)
@@ -73,19 +82,16 @@ def judge_trend(first: Standings, last: Standings, contender: str) -> Trend | No
 
 def changes_lead(first: Standings, last: Standings, contender: str) -> bool:
     """Return whether a contender is clearly ahead of the reference at one point, and clearly behind at the other."""
-    verdicts = set()
-    for standings in (first, last):
-        place, reference = standings.find_place(contender), standings.find_place(standings.reference)
-        if place and reference:
-            verdicts.add(place.entry.scores.judge(reference.entry.scores))
+    pairs = filter(None, [_find_pair(first, contender), _find_pair(last, contender)])
+    verdicts = {place.entry.scores.judge(reference.entry.scores) for place, reference in pairs}
     return verdicts == {str(Verdict.AHEAD), str(Verdict.BEHIND)}
 
 
 def _list_shares(standings: Standings, contender: str) -> tuple[dict[tuple[int, int], float], float]:
     """Return a contender's loss in each paired run, and its allowance, as shares of the reference's mean."""
-    place, reference = standings.find_place(contender), standings.find_place(standings.reference)
-    assert place is not None
-    assert reference is not None
+    pair = _find_pair(standings, contender)
+    assert pair
+    place, reference = pair
     size = abs(reference.estimate.interval.value)
     shares = {run: cost / size for run, cost in place.entry.scores.subtract_costs(reference.entry.scores).items()}
     return shares, (choose_margin(size) + place.entry.scores.average_luck(reference.entry.scores)) / size

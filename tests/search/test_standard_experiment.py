@@ -9,9 +9,14 @@ import pytest
 from scipy.stats import ttest_rel
 
 import distopt
+from distopt.analysis.comparison.sources import gather
 from distopt.cli import main
+from distopt.config import compose, validate
 from distopt.config.request import parse_request
 from distopt.errors import ConfigError
+from distopt.report.answer.commands import list_commands
+from distopt.report.comparison.compare import compare_runs
+from distopt.report.labels import choose_names
 from distopt.runs.results import load_all
 from distopt.search.study.agenda import plan_agenda
 from distopt.search.study.curves import find_varied_number
@@ -157,6 +162,12 @@ def test_the_answer_has_the_gaps_and_bytes_of_the_final_runs(capsys):
     )
     assert "From 1 worker to 4 workers, the" in screen
     assert "figure: tuning/plots/gap.png" in screen
+
+    comparison = compare_runs(gather(["tuning"]))
+    commands = dict(list_commands(comparison.rank(), choose_names(comparison.groups)))
+    for title, workers in [("1 worker", 1), ("2 workers", 2), ("4 workers", 4)]:
+        config = validate(compose(commands[f"Synchronous SGD, {title}"].removeprefix("distopt run ")))
+        assert (config["workers"], config["batch_size"]) == (workers, 16 // workers)
 
     name, figure = next(iter(distopt.plot("tuning").items()))
     assert name == "gap"

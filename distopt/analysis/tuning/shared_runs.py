@@ -12,6 +12,7 @@ from distopt.analysis.tuning.record import Record
 from distopt.errors import ResultsError
 from distopt.runs.results import Run
 from distopt.schema.choices import packaged
+from distopt.schema.run import GLOBAL_BATCH
 from distopt.settings import changed, flat
 
 NO_EFFECT_ALONE = ("workers", "cluster.name", "cluster.network.", "cluster.server.", "cluster.step.spread")
@@ -28,6 +29,14 @@ def move_shared_run(run: Run, record: Record) -> Run:
         with suppress(ValueError, SyntaxError):
             values[key] = literal_eval(str(text))
     return replace(run, config=changed(run.config, values))
+
+
+def set_own_workers(run: Run, record: Record) -> Run:
+    """Return a run whose command has a workload's workers, also if it was made with others."""
+    if not record.has_borrowed(run):
+        return run
+    batch_size = run.config[GLOBAL_BATCH] // record.workers
+    return replace(run, config=changed(run.config, {"workers": record.workers, "batch_size": batch_size}))
 
 
 def average_sent(runs: Sequence[Run], record: Record) -> float:

@@ -70,10 +70,10 @@ def _ignores_workers(contender: Contender) -> bool:
     """Return whether every update is the mean gradient of a random global batch, however many workers compute it."""
     config = validate(contender.config())
     settings = flat(config)
-    is_plain = all(settings.get(key) == value for key, value in PLAIN.items()) and PLAIN.keys().isdisjoint(
-        contender.space
-    )
-    if not (is_plain and (settings[GLOBAL_BATCH] or GLOBAL_BATCH in contender.space)):
+    is_plain = all(settings.get(key) == value for key, value in PLAIN.items())
+    stays_plain = PLAIN.keys().isdisjoint(contender.space)
+    has_global_batch = settings[GLOBAL_BATCH] or GLOBAL_BATCH in contender.space
+    if not (is_plain and stays_plain and has_global_batch):
         return False
     model = building.build(located(config)).problem.model
     _, statistics = model.initial  # such as those of batch normalization, which mixes the samples of a worker

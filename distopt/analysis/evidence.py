@@ -7,6 +7,7 @@ import math
 from collections.abc import Mapping, Sequence
 from decimal import Decimal
 from enum import Enum, auto
+from statistics import fmean
 from typing import NamedTuple
 
 import numpy as np
@@ -201,6 +202,9 @@ class Finals(NamedTuple):
     sign: int  # turns a value into a cost
     luck: float | None = None  # what its search's best setting could still gain; None: there was no search
     setback: Setback | None = None  # by how the runs ended
+    validated: Sequence[
+        BySeed
+    ] = ()  # the values of each search's chosen trial, if other samples evaluate the final runs
 
     @property
     def units(self) -> BySeed:
@@ -236,6 +240,10 @@ class Finals(NamedTuple):
         gap = judge_final_differences(differences, luck, margin)
         if gap.verdict is Verdict.LEVEL and abs(differences.mean()) >= margin:  # a rank test overlooks a few collapses
             gap = gap._replace(verdict=Verdict.OPEN)
+        if (
+            gap.verdict is Verdict.BEHIND and self.subtract_validated(leader) <= luck
+        ):  # all seeds share the test samples
+            gap = gap._replace(verdict=Verdict.OPEN, is_unconfirmed=True)
         paired = subtract_paired(self.units, leader.units)
         return gap._replace(interval=paired if pairs else UNKNOWN._replace(value=mean - leader_mean), margin=margin)
 
@@ -247,6 +255,12 @@ class Finals(NamedTuple):
         """Return by how much it is worse than another, by search and common seed."""
         pairs = _pair_runs(self.by_search, other.by_search)
         return {run: self.sign * (value - of_other) for run, (value, of_other) in pairs.items()}
+
+    def subtract_validated(self, other: "Finals") -> float:
+        """Return by how much its chosen trials are worse than another's, over common seeds; NaN without any."""
+        pairs = _pair_runs(self.validated, other.validated).values()
+        differences = [value - of_other for value, of_other in pairs if math.isfinite(value - of_other)]
+        return self.sign * fmean(differences) if differences else math.nan
 
     def judge(self, reference: "Finals") -> str | None:
         """Return the verdict against any other contender, of which it may also be ahead; None with too few seeds."""

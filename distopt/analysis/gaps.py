@@ -29,6 +29,14 @@ class Trend(Enum):
     OPEN = auto()
 
 
+class _Shares(NamedTuple):
+    """By how much a contender is worse than the reference, as shares of the reference's mean."""
+
+    by_run: dict[tuple[int, int], float]  # of the final runs, by search and seed
+    validated: float  # of the chosen trials; NaN if the same samples evaluate those
+    allowance: float
+
+
 def has_gaps(standings: Standings) -> bool:
     """Return whether rivals were tuned for a final value."""
     return bool(standings.reference) and standings.is_contested and not standings.measure.is_timed
@@ -67,15 +75,18 @@ def list_ends(curve: Sequence[Standings], key: str) -> dict[Label, tuple[Standin
 def judge_trend(first: Standings, last: Standings, contender: str) -> Trend | None:
     """Return the verdict on the change of a contender's gap in per cent; None if it lacks one of the gaps.
 
-    The change must exceed the margin of level, and what either of its searches could still gain.
+    The change must exceed the margin of level, and what either of its searches could still gain. The trials
+    must show it too, since the noise of the test samples is the same for all seeds.
     """
     if not all(math.isfinite(measure_difference(each, contender).percent.value) for each in (first, last)):
         return None
-    (before, allowance_before), (after, allowance_after) = (_list_shares(each, contender) for each in (first, last))
-    changes = np.array([after[run] - before[run] for run in before if run in after])
-    allowance = max(allowance_before, allowance_after)
-    for trend, signed in ((Trend.WORSENS, changes), (Trend.IMPROVES, -changes)):
-        if judge_final_differences(signed, allowance, allowance).verdict is Verdict.BEHIND:
+    before, after = _measure_shares(first, contender), _measure_shares(last, contender)
+    changes = np.array([after.by_run[run] - before.by_run[run] for run in before.by_run if run in after.by_run])
+    allowance = max(before.allowance, after.allowance)
+    for trend, sign in ((Trend.WORSENS, 1), (Trend.IMPROVES, -1)):
+        if sign * (after.validated - before.validated) <= allowance:
+            continue
+        if judge_final_differences(sign * changes, allowance, allowance).verdict is Verdict.BEHIND:
             return trend
     return Trend.OPEN
 
@@ -87,11 +98,13 @@ def changes_lead(first: Standings, last: Standings, contender: str) -> bool:
     return verdicts == {str(Verdict.AHEAD), str(Verdict.BEHIND)}
 
 
-def _list_shares(standings: Standings, contender: str) -> tuple[dict[tuple[int, int], float], float]:
-    """Return a contender's loss in each paired run, and its allowance, as shares of the reference's mean."""
+def _measure_shares(standings: Standings, contender: str) -> _Shares:
     pair = _find_pair(standings, contender)
     assert pair
-    place, reference = pair
-    size = abs(reference.estimate.interval.value)
-    shares = {run: cost / size for run, cost in place.entry.scores.subtract_costs(reference.entry.scores).items()}
-    return shares, (choose_margin(size) + place.entry.scores.average_luck(reference.entry.scores)) / size
+    scores, of_reference = (place.entry.scores for place in pair)
+    size = abs(of_reference.estimate().interval.value)
+    return _Shares(
+        by_run={run: cost / size for run, cost in scores.subtract_costs(of_reference).items()},
+        validated=scores.subtract_validated(of_reference) / size,
+        allowance=(choose_margin(size) + scores.average_luck(of_reference)) / size,
+    )

@@ -35,6 +35,7 @@ class Gap(NamedTuple):
     margin: float = math.nan  # within which final values are level
     deciding_pairs: int = 0  # of runs, with which the same differences would not be open; 0: no usual number
     is_cut_short: bool = False  # the rival misses the target, but its budget ended before the leader reached it
+    is_unconfirmed: bool = False  # the rival is behind on the test samples, but not on those of its trials
 
 
 def penalize_misses(costs: Array, spent: float = 0.0) -> Array:

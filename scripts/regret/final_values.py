@@ -73,18 +73,25 @@ def build_classifier() -> Problem:
 
 def build_gpt() -> Problem:
     """Return the built-in GPT with one layer of width 16, on Python's help texts."""
-    task, samples, halves = _load(
-        "model=gpt model.width=16 model.layers=1 model.heads=1 dataset=pydoc dataset.context=8"
-    )
+    return _build_language_model("model.width=16 model.heads=1 dataset=pydoc dataset.context=8", steps=320, stride=4)
+
+
+def build_austen() -> Problem:
+    """Return a wider GPT with two heads, which trains for longer on Jane Austen's novels."""
+    return _build_language_model("model.width=24 model.heads=2 dataset=austen dataset.context=8", steps=480, stride=16)
+
+
+def _build_language_model(overrides: str, steps: int, stride: int) -> Problem:
+    task, samples, halves = _load(f"model=gpt model.layers=1 {overrides}")
     initialize = jax.jit(lambda seed: task.init(jax.random.key(seed))[0])
     count = len(jax.tree.leaves(samples)[0])
     return Problem(
         initialize,
         lambda weights, batch: task.loss(weights, {}, batch, None)[0],
         jax.device_put(samples),
-        {name: jax.device_put(jax.tree.map(lambda array: array[::4], half)) for name, half in halves.items()},
+        {name: jax.device_put(jax.tree.map(lambda array: array[::stride], half)) for name, half in halves.items()},
         np.random.default_rng(0).permutation(count),
-        steps=320,
+        steps=steps,
         global_batch_size=16,
     )
 

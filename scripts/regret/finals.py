@@ -35,10 +35,10 @@ from distopt.search.tuning.special import special_cases
 from distopt.search.tuning.stages import search_coordinates
 from distopt.search.tuning.starts import build_domain
 from distopt.system import process
-from scripts.regret.final_values import DEFAULTS, QUARTERS, WINDOW, Runs, build_classifier, build_gpt
+from scripts.regret.final_values import DEFAULTS, QUARTERS, WINDOW, Runs, build_austen, build_classifier, build_gpt
 from scripts.regret.searches import QUIET
 
-PROBLEMS = {"classifier": build_classifier, "gpt": build_gpt}  # develop the search on the first
+PROBLEMS = {"classifier": build_classifier, "gpt": build_gpt, "austen": build_austen}  # the last is only for testing
 GOAL = Goal(LOSS, "validation")
 SETTINGS = read_settings(Overrides({"sampler": "coordinate"}))[0]
 GAP, TOLERANCE = 1.03, 0.005
@@ -152,13 +152,19 @@ def search_densely(runs: Runs, workers: int, known: Sequence[Mapping[str, float]
     return [runs.read_curve(workers, best, seed, "test")[-1] for seed in MEASURING]
 
 
+def scale_losses(runs: Sequence[Score], factor: float) -> tuple[Score, ...]:
+    """Return runs whose final losses are multiplied."""
+    return tuple(run._replace(value=factor * run.value) for run in runs)
+
+
 def find_behind(pair: Mapping[str, tuple[Task, Tuned, float]], random: np.random.Generator) -> str | None:
     """Return who is behind in a tuning of two searches, each with a factor of its losses."""
     seeds, pools, contest = random.permutation(len(MEASURING)), {}, []
     for label, (task, tuned, factor) in pair.items():
         runs = [tuned.final[seed] for seed in seeds] if tuned.final else []
-        pools[label] = tuple(run._replace(value=factor * run.value) for run in runs)
-        first = tuned._replace(label=label, final=pools[label][: SETTINGS.final_seeds])
+        pools[label] = scale_losses(runs, factor)
+        trials = tuple(Trial(setting, scale_losses(scores, factor)) for setting, scores in tuned.trials)
+        first = tuned._replace(label=label, trials=trials, final=pools[label][: SETTINGS.final_seeds])
         contest.append((task._replace(contender=Contender(label, NO_OVERRIDES, {})), first))
 
     def extend(calls: Sequence[tuple[Task, Tuned, int]]) -> list[Tuned]:

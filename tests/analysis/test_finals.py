@@ -17,7 +17,7 @@ from distopt.report.labels import Names
 from distopt.runs.results import load
 from distopt.schema.overrides import Overrides
 from tests.report.comparison.curves import write_run
-from tests.search.tuning.made_up import FINAL, TIME, score, search
+from tests.search.tuning.made_up import FINAL, TIME, WORDS, score, search
 
 ORDER = ["behind", "open", "level", "leads"]  # from the worst
 
@@ -176,3 +176,27 @@ def test_the_statement_has_the_paired_gap_with_its_interval(gap, sentence):
 def test_many_rivals_get_the_range_of_their_gaps():
     standings = tune({label: 0.9 - 0.1 * i + 0.001 * i * np.linspace(-1, 1, 6) for i, label in enumerate("abcdef")})
     assert describe_standings(standings, Names()) == "a wins. Behind: b, c, d, e and f end 0.1 to 0.5 lower."
+
+
+def tune_on_halves(validated, goal):
+    """Return the standings of a rival that is 0.06 worse on the test samples, and has some value in its trial."""
+    leader = 0.5 + np.arange(6) / 1000
+    rival = search("b", *(leader + goal.sign * 0.06), trials=(Trial(WORDS, (score(validated),)),))
+    return rank_searches([search("a", *leader), rival], goal)
+
+
+@pytest.mark.parametrize("metric", [ACCURACY, LOSS])
+@pytest.mark.parametrize(("gap", "verdict"), [(-0.01, "open"), (0.001, "open"), (0.02, "behind"), (math.inf, "behind")])
+def test_a_gap_must_show_on_both_halves_of_the_held_out_samples(metric, gap, verdict):
+    goal = FINAL._replace(metric=metric)
+    assert read_verdict(tune_on_halves(0.5 + metric.sign * gap, goal)) == verdict
+    assert read_verdict(tune_on_halves(0.5 + metric.sign * gap, goal._replace(reported_on="validation"))) == "behind"
+    assert read_verdict(tune_on_halves(0.5 + metric.sign * gap, goal._replace(split="train"))) == "behind"
+
+
+def test_a_gap_on_one_half_asks_for_samples():
+    standings = tune_on_halves(0.5, FINAL)
+    assert describe_standings(standings, Names()) == (
+        "a leads. Open: the trials on the validation samples show no clear gap for b (0.06 lower); "
+        "more held-out samples may decide."
+    )

@@ -5,17 +5,20 @@ import pytest
 
 from distopt.analysis.labels import Label
 from distopt.analysis.tuning.contest import rank_searches
+from distopt.analysis.tuning.tuned import Trial
 from distopt.records import ACCURACY, LOSS
 from distopt.report.answer.gaps import describe_trends
 from distopt.report.labels import Names
-from tests.search.tuning.made_up import FINAL, search
+from tests.search.tuning.made_up import FINAL, WORDS, score, search
 
 NOISE = np.array([-1, 0, 1, -0.5, 0.5, 0]) / 1000
 
 
-def place_point(percent, metric=LOSS, **point):
+def place_point(percent, metric=LOSS, validated=None, **point):
     reference = 0.5 + NOISE
     searches = [search("synchronous", *reference), search("diloco", *(reference + percent / 200 + NOISE[::-1] / 2))]
+    if validated is not None:
+        searches[1] = searches[1]._replace(trials=(Trial(WORDS, (score(reference[0] + validated / 200),)),))
     point = {key: str(value) for key, value in point.items()}
     standings = rank_searches(searches, FINAL._replace(metric=metric))
     return standings._replace(reference="synchronous", point=point, workload=Label("", point))
@@ -52,3 +55,10 @@ def test_each_key_gets_a_statement_that_is_true_at_each_value_of_the_other():
 def test_words_and_missing_results_give_no_trend():
     assert not list(describe_trends([place_point(1, cluster="wan"), place_point(9, cluster="nvlink")], Names()))
     assert not list(describe_trends([place_point(1, workers=2), place_point(np.inf, workers=4)], Names()))
+
+
+@pytest.mark.parametrize(("validated", "words"), [(1, "shows no decided change"), (5, "grows")])
+def test_a_trend_must_show_in_the_trials_too(validated, words):
+    curve = [place_point(1, workers=2), place_point(6, validated=validated, workers=16)]
+    (statement,) = describe_trends(curve, Names())
+    assert f"the gap of DiLoCo {words} (+1.0 % to +6.0 %)" in statement

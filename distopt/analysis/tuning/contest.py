@@ -32,7 +32,7 @@ def rank_searches(
     contenders = by_label(searches)
     entries = [_enter_contender(contenders[label], goal, (special or {}).get(label, {})) for label in contenders]
     if is_rescored and goal.target is None:
-        entries = [entry._replace(scores=entry.scores._replace(luck=0.0)) for entry in entries]
+        entries = [entry._replace(scores=entry.scores._replace(luck=0.0, validated=())) for entry in entries]
     standings = rank(Measure(goal.measure, goal.metric.better, goal.target, axis=goal.axis), entries)
     return audit_standings(standings.add_findings(findings), goal)
 
@@ -40,9 +40,12 @@ def rank_searches(
 def collect_scores(searches: Sequence[Tuned], goal: Goal) -> Times | Finals:
     """Return the scores of a contender's final runs, which are paired with others by their positions."""
     by_search = [dict(enumerate(score.value for score in search.reported)) for search in searches]
-    if goal.target is None:
-        return Finals([values or {0: goal.worst} for values in by_search], goal.sign, measure_luck(searches, goal))
-    return Times(by_search, LUCK, goal.limit, goal.earliest or INSTANT_S)
+    if goal.target is not None:
+        return Times(by_search, LUCK, goal.limit, goal.earliest or INSTANT_S)
+    finals = Finals([values or {0: goal.worst} for values in by_search], goal.sign, measure_luck(searches, goal))
+    if goal.split != "validation" or goal.reported_on != "test":
+        return finals
+    return finals._replace(validated=[dict(enumerate(score.value for score in search.scores)) for search in searches])
 
 
 def measure_luck(searches: Sequence[Tuned], goal: Goal) -> float:

@@ -88,14 +88,17 @@ def describe_top(standings: Standings, names: Names) -> list[str]:
     if level := list_rivals(standings, Verdict.LEVEL):
         margin = format_margin(level, standings.measure)
         sentences.append(f"Level, within {margin}: {_name_rivals(level, standings.measure, names)}")
-    if still_open := list_rivals(standings, Verdict.OPEN):
-        measure = standings.measure
+    measure = standings.measure
+    if still_open := [place for place in list_rivals(standings, Verdict.OPEN) if not place.gap.is_unconfirmed]:
         quality = "be as good" if not measure.is_timed else "be as fast"
         if measure.is_timed and measure.axis != TIME:
             quality = f"need as few {names.find_cost(measure.axis).noun}"
         if not measure.is_timed and all(map(_is_open_by_allowance, still_open)):
             quality += " at a better setting"
         sentences.append(f"Open: {_name_rivals(still_open, measure, names)} may {quality}")
+    if unconfirmed := [place for place in list_rivals(standings, Verdict.OPEN) if place.gap.is_unconfirmed]:
+        rivals = _name_rivals(unconfirmed, measure, names)
+        sentences.append(f"Open: the trials on the validation samples show no clear gap for {rivals}")
     return sentences
 
 

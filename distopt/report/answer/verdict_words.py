@@ -64,6 +64,8 @@ def qualify_verdicts(standings: Standings) -> Iterator[str]:
 def suggest_evidence(places: Sequence[Place], measure: Measure) -> str:
     """Return what may decide open verdicts: the seeds with which their present differences would, if any do."""
     searches = places[0].entry.selection.searches
+    if any(place.gap.is_unconfirmed for place in places):
+        return "more held-out samples may decide"
     if not places[0].entry.seeds:  # pooled over workloads
         return "more seeds may decide"
     if seeds := max(place.gap.deciding_pairs for place in places) // max(searches, 1):

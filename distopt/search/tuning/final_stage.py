@@ -83,6 +83,7 @@ def _plan_next_look(searches: Sequence[Tuned], task: Task) -> dict[str, int]:
         return wanted
     for rival in rivals:
         common = min(seeds[leader.name], seeds[rival.name])  # 0 if one of its searches chose no setting
-        if rival.gap.verdict in (Verdict.OPEN, Verdict.UNTESTED) and 0 < common < LOOKS[-1]:
+        is_undecided = rival.gap.verdict in (Verdict.OPEN, Verdict.UNTESTED) and not rival.gap.is_unconfirmed
+        if is_undecided and 0 < common < LOOKS[-1]:
             wanted[rival.name] = next(look for look in LOOKS if look > common)
     return wanted | {leader.name: max(wanted.values(), default=0)}

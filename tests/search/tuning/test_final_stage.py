@@ -15,7 +15,7 @@ from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.final_stage import add_seeds
 from distopt.search.tuning.scoring import Task
 from distopt.search.tuning.settings import Settings, read_settings
-from tests.search.tuning.made_up import TIME, score, search
+from tests.search.tuning.made_up import FINAL, TIME, score, search
 
 SWING = [0.7, 1.4, 0.85, 1.2, 1.0, 1.0]
 
@@ -121,3 +121,10 @@ def test_equal_methods_are_seldom_separated_although_their_searches_have_luck(se
 def test_no_method_is_behind_its_special_case(diloco_s, special, statement):
     searches = [search("averaging", *[10] * 6), search("diloco", *[diloco_s] * 6, included={"averaging": NO_OVERRIDES})]
     assert describe_standings(rank_searches(searches, TIME, special={"diloco": special}), Names()) == statement
+
+
+def test_no_seeds_are_added_for_a_gap_that_the_trials_do_not_show():
+    leader = search("a", *(0.9 + np.arange(6) / 1000))
+    rival = search("b", *(0.8 + np.arange(6) / 1000), trials=leader.trials)
+    contest = [(Task(Contender(each.label, NO_OVERRIDES, {}), Settings(), FINAL), each) for each in (leader, rival)]
+    assert add_seeds([contest], lambda calls: pytest.fail("seeds share the test samples")) == [[leader, rival]]

@@ -73,16 +73,26 @@ def build_classifier() -> Problem:
 
 def build_gpt() -> Problem:
     """Return the built-in GPT with one layer of width 16, on Python's help texts."""
-    return _build_language_model("model.width=16 model.heads=1 dataset=pydoc dataset.context=8", steps=320, stride=4)
+    return _build_language_model(
+        "model.layers=1 model.width=16 model.heads=1 dataset=pydoc dataset.context=8", steps=320, stride=4
+    )
 
 
 def build_austen() -> Problem:
     """Return a wider GPT with two heads, which trains for longer on Jane Austen's novels."""
-    return _build_language_model("model.width=24 model.heads=2 dataset=austen dataset.context=8", steps=480, stride=16)
+    return _build_language_model(
+        "model.layers=1 model.width=24 model.heads=2 dataset=austen dataset.context=8", steps=480, stride=16
+    )
+
+
+def build_deep_gpt() -> Problem:
+    """Return a GPT with two layers and a longer context, on Python's help texts."""
+    sizes = "model.layers=2 model.width=16 model.heads=2"
+    return _build_language_model(f"{sizes} dataset=pydoc dataset.context=12", steps=400, stride=2)
 
 
 def _build_language_model(overrides: str, steps: int, stride: int) -> Problem:
-    task, samples, halves = _load(f"model=gpt model.layers=1 {overrides}")
+    task, samples, halves = _load(f"model=gpt {overrides}")
     initialize = jax.jit(lambda seed: task.init(jax.random.key(seed))[0])
     count = len(jax.tree.leaves(samples)[0])
     return Problem(

@@ -35,10 +35,20 @@ from distopt.search.tuning.special import special_cases
 from distopt.search.tuning.stages import search_coordinates
 from distopt.search.tuning.starts import build_domain
 from distopt.system import process
-from scripts.regret.final_values import DEFAULTS, QUARTERS, WINDOW, Runs, build_austen, build_classifier, build_gpt
+from scripts.regret.final_values import (
+    DEFAULTS,
+    QUARTERS,
+    WINDOW,
+    Runs,
+    build_austen,
+    build_classifier,
+    build_deep_gpt,
+    build_gpt,
+)
 from scripts.regret.searches import QUIET
 
-PROBLEMS = {"classifier": build_classifier, "gpt": build_gpt, "austen": build_austen}  # the last is only for testing
+#: no design has followed a look at the last one
+PROBLEMS = {"classifier": build_classifier, "gpt": build_gpt, "austen": build_austen, "deep": build_deep_gpt}
 GOAL = Goal(LOSS, "validation")
 SETTINGS = read_settings(Overrides({"sampler": "coordinate"}))[0]
 GAP, TOLERANCE = 1.03, 0.005

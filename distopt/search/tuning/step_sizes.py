@@ -108,7 +108,7 @@ def scan_number(walk: Walk, start: Overrides, key: str) -> Stage:
 
 
 def _look_below(walk: Walk, best: Overrides, key: str) -> Stage:
-    """Lower the learning rate for a final value until two strides in a row are clearly worse, or one is hopeless.
+    """Lower the learning rate for a final value until two strides in a row are clearly worse or hopeless.
 
     At far too high rates, models learn the frequencies of the targets, and chance decides which of them ends best.
     """
@@ -116,12 +116,13 @@ def _look_below(walk: Walk, best: Overrides, key: str) -> Stage:
         return best
     reached, rises = best, 0
     for _ in range(SCANNED):
-        if rises == 2 or not _is_scored(walk, reached) or not (lowered := walk.scale(reached, key, 1 / STRIDE)):
+        if rises == 2 or not (lowered := walk.scale(reached, key, 1 / STRIDE)):
             break
         lowered = yield from walk.visit(lowered, SCAN)
         if walk.rank(lowered) < walk.rank(best):
             return (yield from scan_number(walk, lowered, key))
-        rises = rises + 1 if _is_clearly_worse(walk, lowered, reached) else 0
+        is_rise = _is_clearly_worse(walk, lowered, reached) or not _is_scored(walk, lowered)
+        rises = rises + 1 if is_rise else 0
         reached = lowered
     return best
 

@@ -92,7 +92,7 @@ def test_a_wrong_key_suggests_the_one_that_was_meant(key: str, meant: str | None
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
-        (["run", "-m", "seed=0,1", "--cfg", "job"], "distopt: -m: Hydra shows one configuration"),
+        (["run", "-m", "seed=0,1", "--cfg", "job"], "distopt: --cfg job shows one configuration"),
         (["run", "lr=0.1"], "did you mean local.learning_rate?"),
         (["run", "seed=99999999999"], "seed=99999999999 must be a whole number >= 0, at most 2147483647"),
         (["run", "name=" + 300 * "x"], "must be a folder name without /, of at most 200 bytes or null"),

@@ -84,6 +84,7 @@ class Probe(NamedTuple):
     adapt: Callable[[], Task | Converted]  # does the expensive rest
     misreads_channels: bool = False  # its first convolution takes an image's width or height for the channels
     has_single_output: bool = False  # for two classes
+    is_labelled: bool = False  # it gets its labels, and returns a loss beside its logits
 
 
 class Framework(Protocol):

@@ -19,7 +19,7 @@ from distopt.system.files import formats
 
 RULES = checks("cluster")
 #: the values of the settings that a file may leave out
-OPTIONAL = {key: absent for key in RULES if (absent := SETTINGS[f"cluster.{key}"].absent) is not ...}
+OPTIONAL = {key: neutral for key in RULES if (neutral := SETTINGS[f"cluster.{key}"].neutral) is not ...}
 Trace = dict[int, NDArray[np.float64]]
 
 

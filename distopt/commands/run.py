@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 TRAINS = True
 HELP = "run an experiment: Hydra overrides such as optimizer=agn workers=16, -m for several"
-INFORMING = ("--cfg", "-c", "--info", "-i", "--hydra-help", "--resolve", "--package", "-p")
+INFORMING = ("--cfg", "-c", "--resolve", "--package", "-p")
 EXAMPLES = """\
 Train with a distributed optimizer, on Ray or in simulation. Each KEY=VALUE overrides a default:
 
@@ -64,7 +64,7 @@ EXIT_CODES = {"done": 0, "stopped": 0, "interrupted": 130, "not started": 130}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Add the arguments that distopt reads; Hydra answers the others, such as `--info`, itself."""
+    """Add the arguments of a command that trains."""
     parser.add_argument("overrides", nargs="*", metavar="KEY=VALUE", help="Hydra overrides, anywhere on the line")
     parser.add_argument("-r", "--run", action="store_true", help="make a single run (the default)")
     parser.add_argument("-m", "--multirun", action="store_true", help="one run per combination of the values given")
@@ -94,9 +94,7 @@ def main(arguments: list[str]) -> int:
     preload.later("distopt.report.figures.plots")
     if any(argument.partition("=")[0] in INFORMING for argument in arguments):
         return _describe_request(parser, arguments)
-    given, unknown = parser.parse_known_intermixed_args(arguments)
-    if unknown:
-        return _inform(arguments, given.config_dir)
+    given = parser.parse_intermixed_args(arguments)
     from distopt.config import combine
     from distopt.runner.resources import read_resources
 
@@ -142,22 +140,17 @@ def _run_one(config: "DictConfig", arguments: list[str], watch: "Watch") -> int:
 
 
 def _describe_request(parser: argparse.ArgumentParser, arguments: list[str]) -> int:
-    """Print the configuration that the run would get, for `--cfg job`; Hydra answers the other options."""
+    """Print the configuration that the run would get, for `--cfg job`."""
     from omegaconf import OmegaConf
 
     from distopt.config import compose, recorded
-    from distopt.config.overrides import prepare_for_hydra
 
-    parser.add_argument("-c", "--cfg")
-    parser.add_argument("-i", "--info", nargs="?", const="all")
+    parser.add_argument("-c", "--cfg", choices=["job"], required=True)
     parser.add_argument("-p", "--package", default="")
     parser.add_argument("--resolve", action="store_true")
-    parser.add_argument("--hydra-help", action="store_true")
-    given, unknown = parser.parse_known_intermixed_args(arguments)
-    if given.cfg != "job" or unknown or given.multirun or given.info or given.hydra_help:
-        options = [argument for argument in arguments if argument not in given.overrides]
-        with prepare_for_hydra(given.overrides, given.config_dir, given.config_name) as overrides:
-            return _inform([*overrides, *options], given.config_dir)
+    given = parser.parse_intermixed_args(arguments)
+    if given.multirun:
+        raise ConfigError("--cfg job shows one configuration; leave out -m, and give every key one value")
     config = recorded(given.overrides) or compose(given.overrides, given.config_dir, given.config_name)
     package = "" if given.package == "_global_" else given.package
     if (selected := OmegaConf.select(config, package, default=...)) is ...:
@@ -168,32 +161,6 @@ def _describe_request(parser: argparse.ArgumentParser, arguments: list[str]) -> 
     if package:
         say(f"# @package {package}")
     say(OmegaConf.to_yaml(selected, resolve=given.resolve), end="")
-    return 0
-
-
-def _inform(arguments: list[str], config_dir: str | None) -> int:
-    """Let Hydra answer options that start no run, such as `--info`."""
-    if several := [argument for argument in arguments if argument in ("-m", "--multirun")]:
-        raise ConfigError(f"{several[0]}: Hydra shows one configuration; leave it out and give every key one value")
-    from unittest.mock import patch
-
-    import hydra
-
-    from distopt.config import own_files
-
-    @hydra.main(version_base="1.3", config_path="pkg://distopt.conf", config_name="config")
-    def refuse(config: Any) -> None:
-        options = " ".join(argument for argument in arguments if argument.startswith("-"))
-        raise SystemExit(f"distopt: {options}: starts no run; see `distopt run --help`")
-
-    add_argument = argparse.ArgumentParser.add_argument
-
-    def add_with_text(parser: argparse.ArgumentParser, *flags: str, help: object = "", **options: Any) -> Any:
-        return add_argument(parser, *flags, help=str(help), **options)  # Python 3.14 refuses Hydra's lazy help
-
-    sys.argv = ["distopt run", *arguments]
-    with own_files.registered(config_dir), patch.object(argparse.ArgumentParser, "add_argument", add_with_text):
-        refuse()
     return 0
 
 

@@ -1,7 +1,6 @@
 """`model=./model.py:Net`: a choice of the group `model` that is a Python file, not a YAML file."""
 
 import ast
-import json
 import os
 import re
 import sys
@@ -40,16 +39,6 @@ def _unquoted(value: str) -> str:
 def plain(overrides: Sequence[str]) -> list[str]:
     """Return overrides whose settings of such a model have no `+`: all are new, and its signature checks them."""
     return [re.sub(r"^\++(?=model\.)", "", word) for word in overrides] if asked(overrides) else list(overrides)
-
-
-def for_hydra(overrides: Sequence[str]) -> list[str]:
-    """Return overrides with which Hydra itself composes such a model, for `--info`."""
-    if not asked(overrides):
-        return list(overrides)
-    value = [word for word in overrides if word.startswith("model=")][-1].removeprefix("model=")
-    own = [f"+model.{key}={json.dumps(each)}" for key, each in settings(_unquoted(value)).items()]
-    rest = [re.sub(r"^(?=model\.)", "++", word) for word in overrides if not word.startswith("model=")]
-    return ["~model", *own, *rest]
 
 
 def settings(value: str) -> dict[str, Any]:

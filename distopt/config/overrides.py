@@ -1,18 +1,17 @@
 """A configuration from overrides: `grammar` reads them, `names` checks them, and `composition` applies them."""
 
 import re
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 
 from omegaconf import DictConfig
 
-from distopt.config import code_choices, model_files
+from distopt.config import model_files
 from distopt.config.composition import base, chooses, compose_unchecked, composing
 from distopt.config.grammar import parse, words
 from distopt.config.inferred import with_reader
 from distopt.config.names import MOST_CHOICES, check_overrides, choices, exists, keys, nearest, unknown
-from distopt.config.quoting import in_grammar, single
 from distopt.config.quoting import literal as at_home
+from distopt.config.quoting import single
 from distopt.errors import ConfigError
 from distopt.schema import GROUPS
 from distopt.schema.choices import resolve
@@ -69,13 +68,6 @@ def normalize(overrides: Sequence[str], folder: str | None = None, name: str = "
     if name == "config":  # whose keys are checked, so that `++` can add none
         overrides = [re.sub(r"^\+\+(?!hydra)", "", override) for override in overrides]
     return with_reader(canonical(overrides, folder), folder, name)
-
-
-@contextmanager
-def prepare_for_hydra(overrides: Sequence[str], folder: str | None, name: str) -> Iterator[list[str]]:
-    """Yield overrides that Hydra's own command line understands within the block, for `--info`."""
-    with code_choices.stored(normalize(single(overrides), folder, name), folder) as spelled:
-        yield model_files.for_hydra(in_grammar(spelled))
 
 
 def canonical(overrides: Sequence[str], folder: str | None = None) -> list[str]:

@@ -13,16 +13,13 @@ from distopt.config import code_choices, model_files
 from distopt.config.composition import base
 from distopt.config.recorded import PLACE
 from distopt.config.validation import resolve_context
-from distopt.runs import environment
-from distopt.schema import GROUPS, SETTINGS
+from distopt.schema import GROUPS, RECORDED, SETTINGS
 from distopt.schema.choices import descriptions, read_default_choices, read_defaults, read_presets
-from distopt.schema.request import OWN_MODEL, REQUEST
+from distopt.schema.request import OWN_MODEL
 from distopt.schema.run import GLOBAL_BATCH
 from distopt.schema.simulated import is_simulated
 from distopt.schema.spelling import spell_override
 from distopt.settings import changed, flat
-
-UNREPEATED = {*PLACE, environment.KEY, REQUEST, "release"}  # they describe one run and its folder
 
 
 def spell_configuration(config: Mapping[str, Any], searched: Collection[str] = ()) -> list[str]:
@@ -30,8 +27,8 @@ def spell_configuration(config: Mapping[str, Any], searched: Collection[str] = (
 
     The `searched` numbers are spelled out even at their defaults.
     """
-    stored = {key: value for key, value in config.items() if key not in UNREPEATED}
-    if stored["launcher"]["name"] == "ray":  # real workers of earlier releases ignored a cluster model
+    stored = {key: value for key, value in config.items() if key not in PLACE}
+    if stored["launcher"]["name"] == "ray":  # a cluster model would select the simulator
         usual = read_defaults("cluster", read_default_choices()["cluster"])
         values = flat(stored)
         stored = changed(stored, {key: usual[key] for key in usual if key in values and is_simulated(key, values[key])})
@@ -94,10 +91,12 @@ def _list_changes(
     """Yield the overrides that turn defaults into the wanted settings; below `own_places` every key exists."""
     for name, value in wanted.items():
         key = f"{prefix}{name}"
+        if key in RECORDED:
+            continue
         if name not in defaults:
             if key.startswith(own_places):
                 yield spell_override(key, value)
-            elif key not in SETTINGS or value != SETTINGS[key].absent:
+            elif key not in SETTINGS or value != SETTINGS[key].neutral:
                 yield spell_override(f"+{key}", value)
         elif isinstance(value, Mapping) and isinstance(defaults[name], Mapping):
             yield from _list_changes(value, defaults[name], own_places, f"{key}.")

@@ -33,24 +33,6 @@ def scaled_indicators(config: Mapping[str, Any]) -> bool:
     return is_older(config, than="0.8")
 
 
-def trusted_quotes(config: Mapping[str, Any]) -> bool:
-    """Return whether a run took every quotation mark at the start of a cell for quoting, whatever it enclosed."""
-    return is_older(config, than="0.12")
-
-
-def left_doubts(config: Mapping[str, Any]) -> bool:
-    """Return whether a run only warned of doubtful data, and folded and parsed declared columns like all others.
-
-    It kept rows of totals and the class −1, and hashed only 32 of the samples that it did not keep in memory.
-    """
-    return is_older(config, than="0.12")
-
-
-def hashed_few_samples(config: Mapping[str, Any]) -> bool:
-    """Return whether a run hashed only 32 samples of a large Python data set."""
-    return is_older(config, than="0.13")
-
-
 def scale_indicators(
     mean: np.ndarray, std: np.ndarray, remaining_mean: np.ndarray, remaining_std: np.ndarray
 ) -> tuple[np.ndarray, np.ndarray]:

@@ -27,11 +27,6 @@ def lacks_weight_hashes(config: Mapping[str, Any]) -> bool:
     return is_older(config, than="0.5")
 
 
-def lacks_late_changes(config: Mapping[str, Any]) -> bool:
-    """Return whether a run's eager module has only the parameters and the state that its first three steps showed."""
-    return "release" in config and is_older(config, than="0.12")
-
-
 def lacks_expressions(config: Mapping[str, Any]) -> bool:
     """Return whether a run's configuration does not say which of its settings came from the environment."""
     return is_older(config, than="0.6")
@@ -41,3 +36,14 @@ def recover_expressions(config: Mapping[str, Any], texts: Iterable[str]) -> dict
     """Return the `${oc.env:NAME}` of such a run's settings by dotted key, from its commands and their files."""
     by_name = dict(_VARIABLE_ASSIGNMENT.findall("\n".join(texts)))
     return {key: by_name[name] for key in flat(config) if (name := key.rpartition(".")[2]) in by_name}
+
+
+def has_comparable_samples(config: Mapping[str, Any], *, are_in_memory: bool) -> bool:
+    """Return whether the hash that a run has of its samples is made as today's.
+
+    Up to 0.12 only 32 samples stood for a Python data set that was large, collated or read on demand.
+    """
+    settings = flat(config)
+    if settings.get("dataset.name") != "object" or not is_older(config, than="0.13"):
+        return True
+    return are_in_memory and settings.get("dataset.resident") is not True

@@ -2,14 +2,13 @@
 
 import re
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from distopt.schema.costs import COSTS, TIME, Axis
 from distopt.schema.overrides import Overrides
 from distopt.system.files.spreadsheet import read_csv
-from distopt.system.files.untrusted import BROKEN, read_mapping
+from distopt.system.files.untrusted import read_mapping
 
 TEXTS = ("workload", "optimizer", "overrides", "fixed", "special_case", "model", "kind", "words")
 CHOICES = ("dataset", "model", "cluster", "launcher")  # a record has their names under `dataset.name` and so on
@@ -98,13 +97,3 @@ def _count_special_cases(words: str) -> dict[str, int]:
 
 def _read_finding(row: Row) -> tuple[str, str | None, str]:
     return row["kind"], row["optimizer"] or None, row["words"]
-
-
-def find_transferred(path: Path) -> Path:
-    """Return the file of a finished workload, or that of the stage in which releases up to 0.12 went on from it."""
-    later = path.parent / "transfer" / path.name
-    with suppress(*BROKEN):
-        searched, transferred = read_mapping(path), read_mapping(later)
-        if all(searched.get(mark) == transferred.get(mark) for mark in ("asked", "code", "loaded")):
-            return later
-    return path

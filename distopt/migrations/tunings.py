@@ -4,12 +4,12 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from distopt.migrations.findings import upgrade_findings
+from distopt.migrations.former_values import find_former_value
 from distopt.migrations.labels import parse_label
-from distopt.migrations.settings import estimate_request
+from distopt.migrations.settings import RETIRED, estimate_request
 from distopt.schema import GROUPS, SETTINGS
 from distopt.schema.overrides import Overrides
 
-RETIRED = ("clients.legacy", "legacy_kernels")
 LACKING: Mapping[str, Any] = {
     "contents": None,  # up to 0.4; only the final runs have them
     "trials": {},  # up to 0.4
@@ -24,6 +24,7 @@ LACKING: Mapping[str, Any] = {
 def upgrade_record(stored: Mapping[str, Any]) -> dict[str, Any]:
     """Return an entry of `tuning.json` in today's format."""
     upgraded = {**LACKING, **stored} if "labels" in stored else {**LACKING, **_upgrade_fields(stored)}
+    upgraded["workload"] = {key: value for key, value in stored["workload"].items() if key not in RETIRED}
     if "setups" not in upgraded:
         upgraded["setups"] = {label["text"]: _estimate_setup(upgraded, label) for label in upgraded["labels"]}
     return upgraded
@@ -48,7 +49,6 @@ def _upgrade_fields(stored: Mapping[str, Any]) -> dict[str, Any]:
     return {
         **stored,
         "goal": {"axis": "time", **stored["goal"]},
-        "workload": {key: value for key, value in stored["workload"].items() if key not in RETIRED},
         "findings": upgrade_findings(stored["findings"]),
         "labels": [parse_label(text) for text in texts],
     }
@@ -56,16 +56,11 @@ def _upgrade_fields(stored: Mapping[str, Any]) -> dict[str, Any]:
 
 def omit_later_settings(workload: Mapping[str, str]) -> dict[str, str]:
     """Return a workload without the settings that say what a record from before their time means by lacking them."""
-    absent = {key: str(setting.absent) for key, setting in SETTINGS.items()}
-    return {key: value for key, value in workload.items() if value != absent.get(key)}
+    former = {key: str(find_former_value(key, workload)) for key in workload if key in SETTINGS}
+    return {key: value for key, value in workload.items() if value != former.get(key)}
 
 
 def upgrade_journal_labels(texts: Sequence[str], stored: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
     """Return the fields of the labels that name a journal's studies; those up to 0.11 have `stored` none."""
     by_text = {fields["text"]: fields for fields in stored}
     return [by_text.get(text) or parse_label(text) for text in texts]
-
-
-def upgrade_finished_workload(stored: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a file below a study's `searches/` in today's format."""
-    return {**stored, "remarks": upgrade_findings(stored.get("remarks", ()))}

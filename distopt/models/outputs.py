@@ -57,8 +57,11 @@ def as_logits(task: Task, name: str, request: ModelRequest) -> Task:
     task = task.noting(loss=LOSSES[task.measure])
     in_eval, in_training = _trace_outputs(task, request, training=False), _trace_outputs(task, request, training=True)
     if task.measure is numbers.measure:
-        is_standardized = in_eval.activation == UNBOUNDED and task.auxiliary != RETURNED_LOSS
-        return task if is_standardized or not request.adapter.as_written else task.noting(**{UNITS: "the target's own"})
+        is_standardized = request.adapter.call.is_standardized
+        if is_standardized is None:
+            is_standardized = in_eval.activation == UNBOUNDED and task.auxiliary != RETURNED_LOSS
+        task = task.with_call(task.call._replace(is_standardized=is_standardized))
+        return task if is_standardized else task.noting(**{UNITS: "the target's own"})
 
     traces = {False: in_eval, True: in_training}  # by whether it trains
     activations = {mode: trace.activation if trace.activation in INVERSES else "" for mode, trace in traces.items()}

@@ -19,7 +19,7 @@ from distopt.adapters.losses import NoLossError, UnbuiltError
 from distopt.errors import listed
 from distopt.models.arguments import UNAMBIGUOUS, Builder
 from distopt.models.containers import Containers, Progress, choose_containers
-from distopt.models.conventions import has_validation_step, list_conventions
+from distopt.models.conventions import describe_call, has_validation_step, list_conventions
 from distopt.models.foreign import NEEDS_PYTORCH, UserModule, guard_model_code
 from distopt.plugins.process_group import ProcessGroupError, explaining_process_group
 from distopt.system import randomness
@@ -48,6 +48,7 @@ class ProbeResult(NamedTuple):
     convention: CallConvention
     builder: Builder
     failures: list[ProbeFailure]
+    is_labelled: bool
 
 
 def adapt_module(name: str, module: UserModule, request: ModelRequest) -> Task | Converted:
@@ -70,8 +71,12 @@ def _search_conventions(module: UserModule, request: ModelRequest) -> Task | Con
     module = module._replace(containers=_choose_containers(module, request))
     framework: Framework = resolve_name(module.framework)(request)
     conventions = list_conventions(module, request, framework.has_channels_first)
+    if not conventions:
+        raise ValueError("it can no longer be called as in the stored run; bring back that run's code")
     result = probe_conventions(framework, module, conventions)
-    return result.model.noting(*_list_warnings(result, module, request), **_describe_convention(result))
+    call = describe_call(result.convention)._replace(sizes=result.builder.sized)
+    model = result.model.with_call(call._replace(loss="labels") if result.is_labelled else call)
+    return model.noting(*_list_warnings(result, module, request), **_describe_convention(result))
 
 
 def _choose_containers(module: UserModule, request: ModelRequest) -> Containers:
@@ -138,7 +143,8 @@ def probe_conventions(framework: Framework, module: UserModule, conventions: Seq
         try:
             with explaining_process_group(), seeding:
                 if convention in probes:
-                    return ProbeResult(probes[convention].adapt(), convention, builder, failures)
+                    probe = probes[convention]
+                    return ProbeResult(probe.adapt(), convention, builder, failures, probe.is_labelled)
                 probes[convention] = _probe_convention(framework, module, builder, convention)
         except Exception as error:  # code of others may fail in any way
             if convention in probes and not isinstance(error, ValueError | TypeError | ProcessGroupError):
@@ -151,7 +157,7 @@ def probe_conventions(framework: Framework, module: UserModule, conventions: Seq
 
 def _probe_convention(framework: Framework, module: UserModule, builder: Builder, convention: CallConvention) -> Probe:
     request = framework.request
-    gets_labels = request.adapter.as_written and request.example is not None
+    gets_labels = request.adapter.call.loss != "logits" and request.example is not None
     argument = binding.find_label_argument(module.module_type) if gets_labels else None
     if convention.setup.loss is None:
         if argument:
@@ -177,7 +183,9 @@ def _probe_with_labels(
         return failed._replace(adapt=lambda: failed.adapt().with_faults(fault))
     probe = framework.probe_outputs(builder.build, replace(convention, labelling=labelling))
     if labelling:
-        return probe._replace(adapt=lambda: probe.adapt().noting(minimizes=f"the loss of {labelling}"))
+        return probe._replace(
+            adapt=lambda: probe.adapt().noting(minimizes=f"the loss of {labelling}"), is_labelled=True
+        )
     warning = f"{name}: with its argument {argument} it returns no loss, so it is called without; to use that, "
     return probe._replace(adapt=lambda: probe.adapt().noting(warning + binding.FUNCTION))
 
@@ -303,7 +311,7 @@ def _describe_convention(result: ProbeResult) -> dict[str, str]:
         notes["input"] = convention.layout
     if setup.dtype != "float32":
         notes["dtype"] = setup.dtype
-    if setup.loss and isinstance(setup.loss.function, lightning.Steps) and setup.loss.function.validates:
+    if describe_call(convention).loss == "validation_step":
         notes["evaluation"] = "validation_step"
     if result.builder.inferred:
         notes["arguments"] = result.builder.inferred

@@ -328,6 +328,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "shape": list(data.shape) if data else None,
         "data": list(data.told) if data else [],
         "adapter": dict(experiment.problem.model.notes),
+        "call": experiment.problem.model.call._asdict(),
         "detected": dict(data.detected) if data else {},
         "metrics": [metric._asdict() for metric in experiment.evaluation.metrics],
         "optimum": known(experiment).optimum.value if experiment.problem.model.optimum else None,

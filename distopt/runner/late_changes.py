@@ -24,7 +24,7 @@ def make_room(config: Mapping[str, Any], folder: Path, reason: str | None) -> di
     """
     adapter = Adapter.of(config)
     added = [change for change in parse_changes(reason or "") if change not in adapter.late_changes]
-    if not (added and adapter.makes_room):
+    if not added:
         return None
     shutil.rmtree(folder / checkpoints.FOLDER, ignore_errors=True)  # which lack the new arrays
     info = dict(read_mapping(folder / "run.json"))

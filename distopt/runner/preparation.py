@@ -14,7 +14,7 @@ from distopt.launchers import disk
 from distopt.launchers.exchange import choose_exchange
 from distopt.launchers.forecast import fit_schedule
 from distopt.launchers.interface import is_virtual, load_launcher
-from distopt.runner.resume import Cut, extend, pick_up, require_same_inputs
+from distopt.runner.resume import Cut, extend, pick_up, require_readable, require_same_inputs
 from distopt.settings import changed, flat
 from distopt.system import gpus
 from distopt.training import building
@@ -73,6 +73,7 @@ def build_runs(configs: Sequence[Config], resources: ExitStack, console: Console
 
 def _build_first(config: Config, resources: ExitStack) -> Experiment:
     """Build the experiment that loads the data and the model."""
+    require_readable(config)
     experiment = building.build(config)
     if experiment.problem.model.eager:
         resources.enter_context(gpus.keep_jax_on_cpu())

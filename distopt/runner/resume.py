@@ -5,13 +5,17 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import jax
+import numpy as np
 from omegaconf import DictConfig, OmegaConf
 from rich.console import Console
 
 from distopt import config as configuration
 from distopt.config.identity import continues, list_adjustable
 from distopt.config.recorded import changes_budget
-from distopt.errors import ResultsError
+from distopt.datasets import Dataset
+from distopt.errors import DataError, ResultsError
+from distopt.migrations.runs import has_comparable_samples
 from distopt.migrations.settings import is_older
 from distopt.records import COLUMNS, FINISHED, Checkpoint
 from distopt.runner.contents import (
@@ -29,6 +33,7 @@ from distopt.runs.code import copies
 from distopt.runs.environment import list_concealed
 from distopt.runs.growing_table import read_table
 from distopt.runs.identity import (
+    SAMPLES,
     Contents,
     describe_change,
     find_changes,
@@ -49,6 +54,7 @@ from distopt.system.files import bundle, formats
 from distopt.system.files.bundle import Bundle
 from distopt.system.files.lock import Lock, is_free
 from distopt.system.files.untrusted import BROKEN, is_access_failure, read_mapping, reason
+from distopt.training.plan import loading
 from distopt.training.plan.experiment import Experiment
 
 CHANGED = "resumed with other code or library versions"
@@ -147,19 +153,45 @@ def require_same_inputs(experiment: Experiment) -> None:
     if (folder := find_stored_run(config)) is None:
         return
     try:
-        past = Past.of(folder, read_mapping(folder / "run.json"))
+        info, stored = read_mapping(folder / "run.json"), read_mapping(folder / "config.yaml")
+        past = Past.of(folder, info)
     except BROKEN:  # the trace is a CSV file, or its reader says what is wrong
         return
+    data = experiment.problem.dataset
     unreplayed = [key for key in past.environment if not affects(key, Affects.REPLAY)]
     if value := describe_changed_value(past, config, list_adjustable(config) if config["resume"] else unreplayed):
         raise ResultsError(f"{folder}: the run began with {value}; set that again")
-    for key in find_changes(past.contents, hash_built(config, experiment.problem.dataset)):
+    recorded = dict(past.contents)
+    if data and not has_comparable_samples(stored, are_in_memory=_is_in_memory(data)):
+        recorded.pop(SAMPLES, None)
+    for key in find_changes(recorded, hash_built(config, data)):
         if affects(key, Affects.REPLAY) and not names_code(key):
             if config["resume"]:
                 raise _another_run(folder, describe_change(key, config))
             raise ResultsError(
                 f"{folder}: the run began with {describe_change(key, config)}; restore them to replay it"
             )
+    if data and (count := info.get("train_samples")) not in (None, data.size):
+        raise _refuse_reading(folder, f"it had {count:,} training samples, and today's reading gives {data.size:,}")
+
+
+def _is_in_memory(data: Dataset) -> bool:
+    return not data.collate and all(isinstance(array, np.ndarray) for array in jax.tree.leaves(data.train))
+
+
+def require_readable(config: Mapping[str, Any]) -> None:
+    """Raise ResultsError if a run of an earlier release resumes, and today's reader refuses its unchanged file."""
+    if config["resume"] and is_older(config) and config["dataset"].get("file"):
+        try:
+            loading.loaded(config)
+        except DataError as error:
+            raise _refuse_reading(Path(config["resume"]), str(error)) from None
+
+
+def _refuse_reading(folder: Path, cause: str) -> ResultsError:
+    """Return the error for a stored run whose samples cannot be read as they were."""
+    remedy = f"to continue its weights, start a new run with {spell_remedy('init_from', folder)}"
+    return ResultsError(f"{folder}: the run has read other samples than its data give now: {cause}\n{remedy}")
 
 
 def pick_up(config: Mapping[str, Any], locks: ExitStack) -> Cut:

@@ -154,8 +154,7 @@ def peak_memory() -> int:
 
 def cores() -> int:
     """Return the number of cores this process may run on, within a container's CPU quota, rounded up."""
-    allowed = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-    return math.ceil(min(allowed, _quota()))
+    return math.ceil(min(os.process_cpu_count() or 1, _quota()))
 
 
 _quota = cache(cpu_quota)

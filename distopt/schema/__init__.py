@@ -12,6 +12,7 @@ __all__ = [
     "BUDGETS",
     "GROUPS",
     "IMPLIED",
+    "RECORDED",
     "SAMPLE_BUDGETS",
     "SETTINGS",
     "VERSION_KEYS",
@@ -33,6 +34,8 @@ GROUPS = (
 SETTINGS = run.SETTINGS | groups.SETTINGS | cluster.SETTINGS | dataset.SETTINGS
 VERSION_KEYS = frozenset(key for key, setting in SETTINGS.items() if setting.text & Text.VERSION)
 IMPLIED = {key: setting.implied for key, setting in SETTINGS.items() if setting.implied is not None}
+#: what distopt records in a run's configuration, with the values of a new run
+RECORDED = {key: setting.recorded for key, setting in SETTINGS.items() if setting.recorded is not ...}
 #: the settings that end a run by its length, and those of them that count samples, in their order of precedence
 BUDGETS = tuple(key for key, setting in SETTINGS.items() if setting.budget)
 SAMPLE_BUDGETS = tuple(key for key in BUDGETS if SETTINGS[key].budget is Budget.SAMPLES)
@@ -54,7 +57,9 @@ def affects(key: str, what: Affects) -> bool:
 def find_idle(given: Mapping[str, Any]) -> dict[str, list[str]]:
     """Return those of a run's settings, by dotted key, that lack what their declaration `needs`, and what that is."""
     present = {f"{key}={value}" for key, value in given.items()}
-    present |= {key for key, value in given.items() if value and (key not in SETTINGS or value != SETTINGS[key].absent)}
+    present |= {
+        key for key, value in given.items() if value and (key not in SETTINGS or value != SETTINGS[key].neutral)
+    }
     idle = {}
     for key in filter(SETTINGS.__contains__, given):
         needs = [need for need in SETTINGS[key].needs if need.partition("=")[0] in given]

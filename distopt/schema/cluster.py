@@ -52,18 +52,18 @@ SETTINGS = {
     "cluster": Setting(RESULTS, searchable=False, compiled=False, part=""),
     "cluster.name": Setting(RESULTS, WORD, text=Text.NAME),
     "cluster.start_s": Setting(RESULTS, _NOT_NEGATIVE),
-    "cluster.proxy_for": Setting(RESULTS, or_null(_sane(number(1))), absent=None),
+    "cluster.proxy_for": Setting(RESULTS, or_null(_sane(number(1))), neutral=None),
     "cluster.step.seconds": Setting(RESULTS, or_null(_POSITIVE), title="steps of {} s"),
-    "cluster.step.accelerator": Setting(RESULTS, or_null(one_of(*ACCELERATORS, HERE)), absent=None),
+    "cluster.step.accelerator": Setting(RESULTS, or_null(one_of(*ACCELERATORS, HERE)), neutral=None),
     "cluster.step.mfu": Setting(
-        RESULTS, _sane(number(0, 1, above=True)), absent=0.4, needs=("cluster.step.accelerator",)
+        RESULTS, _sane(number(0, 1, above=True)), neutral=0.4, needs=("cluster.step.accelerator",)
     ),
     "cluster.step.law": Setting(RESULTS, one_of(*LAWS)),
     "cluster.step.cv": Setting(RESULTS, _NOT_NEGATIVE),
     "cluster.step.trace": Setting(RESULTS, or_null(WORD._replace(words="a path")), text=FILE),
     "cluster.step.spread": Setting(RESULTS, _NOT_NEGATIVE),
     "cluster.stragglers.chance": Setting(RESULTS, _sane(number(0, 1)._replace(words="a probability"))),
-    "cluster.stragglers.per": Setting(RESULTS, one_of("window", "step"), absent="window"),
+    "cluster.stragglers.per": Setting(RESULTS, one_of("window", "step"), neutral="window"),
     "cluster.stragglers.factor": Setting(
         RESULTS,
         _sane(number(1)._replace(words="a number of at least 1")),
@@ -75,31 +75,31 @@ SETTINGS = {
     "cluster.network.down.latency_s": Setting(RESULTS, _NOT_NEGATIVE, title="downlink latency {} s"),
     "cluster.network.down.bytes_per_s": Setting(RESULTS, _NO_LIMIT, title="downlink {} B/s"),
     "cluster.network.workers.latency_s": Setting(
-        RESULTS, or_null(list_of(_NOT_NEGATIVE, "a list of seconds", least=1)), absent=None
+        RESULTS, or_null(list_of(_NOT_NEGATIVE, "a list of seconds", least=1)), neutral=None
     ),
     "cluster.network.workers.bytes_per_s": Setting(
-        RESULTS, or_null(list_of(_POSITIVE, "a list of positive numbers", least=1)), absent=None
+        RESULTS, or_null(list_of(_POSITIVE, "a list of positive numbers", least=1)), neutral=None
     ),
-    "cluster.network.requantize": Setting(RESULTS, FLAG, absent=False),
+    "cluster.network.requantize": Setting(RESULTS, FLAG, neutral=False),
     "cluster.network.shared": Setting(RESULTS, FLAG),
-    "cluster.network.collective": Setting(RESULTS, one_of(*COLLECTIVES), formerly="server"),
-    "cluster.network.group_size": Setting(RESULTS, or_null(whole(1)), formerly=None),
+    "cluster.network.collective": Setting(RESULTS, one_of(*COLLECTIVES)),
+    "cluster.network.group_size": Setting(RESULTS, or_null(whole(1))),
     "cluster.network.local.latency_s": Setting(
-        RESULTS, or_null(_NOT_NEGATIVE)._replace(words=_NOT_NEGATIVE.words + _AS_WIDE), formerly=None
+        RESULTS, or_null(_NOT_NEGATIVE)._replace(words=_NOT_NEGATIVE.words + _AS_WIDE)
     ),
     "cluster.network.local.bytes_per_s": Setting(
-        RESULTS, or_null(_POSITIVE)._replace(words=_POSITIVE.words + _AS_WIDE), formerly=None
+        RESULTS, or_null(_POSITIVE)._replace(words=_POSITIVE.words + _AS_WIDE)
     ),
     "cluster.server.seconds": Setting(RESULTS, _NOT_NEGATIVE),
     "cluster.server.law": Setting(RESULTS, one_of(*LAWS[:-1])),
     "cluster.server.cv": Setting(RESULTS, _NOT_NEGATIVE),
-    "cluster.server.count": Setting(RESULTS, whole(1), absent=1),
-    "cluster.server.colocated": Setting(RESULTS, or_null(FLAG), absent=None),
-    "cluster.server.pull": Setting(TRAINING, one_of("immediate", "queued"), absent="immediate"),
+    "cluster.server.count": Setting(RESULTS, whole(1), neutral=1),
+    "cluster.server.colocated": Setting(RESULTS, or_null(FLAG), neutral=None),
+    "cluster.server.pull": Setting(TRAINING, one_of("immediate", "queued"), neutral="immediate"),
     "cluster.failures.mean_time_s": Setting(RESULTS, _NO_LIMIT),
     "cluster.failures.downtime_s": Setting(RESULTS, _NOT_NEGATIVE, needs=("cluster.failures.mean_time_s",)),
-    "cluster.failures.trace": Setting(RESULTS, or_null(WORD._replace(words="a path")), absent=None, text=FILE),
+    "cluster.failures.trace": Setting(RESULTS, or_null(WORD._replace(words="a path")), neutral=None, text=FILE),
     "cluster.failures.detection_s": Setting(
-        RESULTS, _NOT_NEGATIVE, absent=0.1, needs=("cluster.failures.mean_time_s", "cluster.failures.trace")
+        RESULTS, _NOT_NEGATIVE, neutral=0.1, needs=("cluster.failures.mean_time_s", "cluster.failures.trace")
     ),
 }

@@ -105,21 +105,16 @@ SETTINGS = {
         needs=("dataset.partition=dirichlet",),
         title="α = {}",
     ),
-    "dataset.whiten": Setting(PROBLEM, or_null(number(0, above=True)), by_choice=each(IMAGES)),
+    "dataset.whiten": Setting(PROBLEM, or_null(number(0, above=True))),
     "dataset.normalize": Setting(
         PROBLEM,
         Check("true, false, or [mean, std] with std > 0, each a number or a list by channel", _is_normalization),
-        absent=False,
-        by_choice=each(BUILTIN_IMAGES, False),
     ),
     "dataset.resident": Setting(
         NOTHING,
         one_of("auto", True, False)._replace(words="auto, true or false"),
-        by_choice=each((*TABLES, *IMAGES), "auto"),
     ),
-    "dataset.context": Setting(
-        PROBLEM, Check(whole(1).words, lambda v: v == "auto" or whole(1).accepts(v)), by_choice=each(TABLES, 64)
-    ),
+    "dataset.context": Setting(PROBLEM, Check(whole(1).words, lambda v: v == "auto" or whole(1).accepts(v))),
     "dataset.size": Setting(
         PROBLEM,
         Check(
@@ -127,15 +122,14 @@ SETTINGS = {
             lambda v: v is None or _SIDE.accepts(v) or (list_of(_SIDE, "").accepts(v) and len(v) == 2),
         ),
     ),
-    "dataset.grouped": Setting(NOTHING, FLAG, absent=False, by_choice={"images": False}),
+    "dataset.grouped": Setting(NOTHING, FLAG),
     "dataset.dtype": Setting(PROBLEM, one_of("auto", "uint8", "uint16", "uint32", "uint64")),
-    "dataset.guessed": Setting(NOTHING, FLAG, absent=False, by_choice=each(("text", "tokens"), False)),
+    "dataset.guessed": Setting(NOTHING, FLAG),
     "dataset.vocabulary": Setting(PROBLEM, or_null(whole(2))),
     "dataset.kind": Setting(
         PROBLEM,
         or_null(one_of("classes", "numbers", "labels")),
         implied="classes",
-        by_choice=each((*TABLES, "npz"), "classes"),
         check_by_choice={
             "object": or_null(one_of("auto", "arrays", "classes", "numbers", "tokens")),
             "ratings": one_of("ratings", "ranking"),
@@ -152,11 +146,8 @@ SETTINGS = {
     "dataset.validation_fraction": Setting(
         PROBLEM,
         number(0, 1, above=True, below=True)._replace(words="a number between 0 and 1"),
-        by_choice={"digits": 0.2},
     ),
-    "dataset.validation_file": Setting(
-        PROBLEM, or_null(_FILE), by_choice={"text": None}, null_is_absent=("text",), text=FILE
-    ),
+    "dataset.validation_file": Setting(PROBLEM, or_null(_FILE), text=FILE),
     "dataset.features": Setting(
         PROBLEM,
         or_null(COLUMNS)._replace(words="a list of different column names, or null for all"),
@@ -166,8 +157,6 @@ SETTINGS = {
     "dataset.categorical": Setting(
         PROBLEM,
         Check("a list of different column names, false, or null", lambda v: v is False or or_null(COLUMNS).accepts(v)),
-        by_choice=each(ALL_TABLES),
-        null_is_absent=ALL_TABLES,
         text=Text.LIST | Text.POSITION,
     ),
     "dataset.label": Setting(
@@ -178,14 +167,10 @@ SETTINGS = {
         ),
         text=Text.LIST | COLUMN,
     ),
-    "dataset.text": Setting(
-        PROBLEM, or_null(TEXT._replace(words="the name of a column")), by_choice=each(TABLES), text=Text.NAME
-    ),
+    "dataset.text": Setting(PROBLEM, or_null(TEXT._replace(words="the name of a column")), text=Text.NAME),
     "dataset.key": Setting(
         PROBLEM,
         or_null(TEXT._replace(words="the name of a column or an array")),
-        by_choice=each((*TABLES, "npz", "object")),
-        null_is_absent=("object",),
         text=Text.NAME,
         check_by_choice={"object": or_null(_COLUMN._replace(words="the name or position of a field"))},
     ),
@@ -195,25 +180,22 @@ SETTINGS = {
             "the name or number of a column, false for none, or null",
             lambda v: v is None or v is False or TEXT.accepts(v) or whole().accepts(v),
         ),
-        by_choice={"parquet": None},
         text=COLUMN,
     ),
     "dataset.user": Setting(PROBLEM, _PLACE, text=COLUMN),
     "dataset.item": Setting(PROBLEM, _PLACE, text=COLUMN),
     "dataset.rating": Setting(PROBLEM, _PLACE, text=COLUMN),
-    "dataset.header": Setting(PROBLEM, _AUTO_FLAG, by_choice=each(DELIMITED, True)),
-    "dataset.clean": Setting(PROBLEM, FLAG, by_choice=each((*DELIMITED, "arrow", "parquet"), False)),
+    "dataset.header": Setting(PROBLEM, _AUTO_FLAG),
+    "dataset.clean": Setting(PROBLEM, FLAG),
     "dataset.encoding": Setting(
         PROBLEM,
         Check("auto, or an encoding such as utf-8 or cp1252", lambda v: v == "auto" or _is_encoding(v)),
-        by_choice={**each(DELIMITED, "utf-8"), "text": "raw", "jsonl": "auto"},
         text=Text.NAME,
         check_by_choice={"text": Check("auto, raw, or an encoding", lambda v: v in ("auto", "raw") or _is_encoding(v))},
     ),
     "dataset.skip_rows": Setting(
         PROBLEM,
         Check("auto, or a whole number >= 0", lambda v: v == "auto" or whole(0).accepts(v)),
-        by_choice=each(DELIMITED, 0),
     ),
     "dataset.sep": Setting(
         PROBLEM,
@@ -227,23 +209,21 @@ SETTINGS = {
                 )
             ),
         ),
-        by_choice=each(DELIMITED, ","),
         text=Text.NAME,
     ),
-    "dataset.decimal": Setting(PROBLEM, one_of("auto", ".", ","), by_choice=each(DELIMITED, "."), text=Text.NAME),
+    "dataset.decimal": Setting(PROBLEM, one_of("auto", ".", ","), text=Text.NAME),
     "dataset.na_values": Setting(
         PROBLEM,
         or_null(list_of(WORD, "a list of texts"))._replace(words="a list of texts, or null"),
-        by_choice={"csv": None},
         text=Text.LIST,
     ),
-    "dataset.keep_default_na": Setting(PROBLEM, FLAG, by_choice={"csv": True}),
+    "dataset.keep_default_na": Setting(PROBLEM, FLAG),
     "dataset.standardize": Setting(PROBLEM, FLAG),
     "dataset.factory": Setting(PROBLEM, _FACTORY),
     "dataset.validation_factory": Setting(PROBLEM, or_null(_FACTORY)),
     "dataset.arguments": Setting(PROBLEM, NAMED),
-    "dataset.augmentation": Setting(TRAINING, one_of("fresh", "frozen"), absent="fresh", by_choice={}),
-    "dataset.classes": Setting(PROBLEM, or_null(whole(2)), absent=None, by_choice={"object": None}),
+    "dataset.augmentation": Setting(TRAINING, one_of("fresh", "frozen")),
+    "dataset.classes": Setting(PROBLEM, or_null(whole(2))),
     "dataset.curvatures": Setting(PROBLEM, _of_functions(number(0, above=True), "numbers > 0")),
     "dataset.optima": Setting(PROBLEM, _of_functions(number(), "numbers")),
     "dataset.functions": Setting(PROBLEM, or_null(whole(1))),

@@ -48,16 +48,14 @@ class Budget(Enum):
 class Setting(NamedTuple):
     """A setting, or a group that stands for its undeclared settings, such as the arguments of a factory.
 
-    `...` is no value. A new setting gives `absent`, so that stored runs open and keep their fingerprints.
+    `...` is no value.
     """
 
     affects: Affects
     check: Check | None = None  # None: the factory that takes it checks it
     check_by_choice: Mapping[str, Check] = {}  # where a choice of its group means another thing by the key
-    absent: Any = ...  # the value that fingerprints leave out, and by default that of stored runs without the key
-    formerly: Any = ...  # the value of those runs, if fingerprints have it
-    by_choice: Mapping[str, Any] | None = None  # the same, by the name of its group's choice; others lack the key
-    null_is_absent: tuple[str, ...] = ()  # the choices that got the key later; their fingerprints leave out its null
+    neutral: Any = ...  # the value with which it has no effect, and which a choice or a cluster file may leave out
+    recorded: Any = ...  # no user sets it: distopt records it in a run's configuration, where it begins with this value
     implied: Any = None  # the value for which its null stands; runs with either are equal
     text: Text = Text(0)
     adjustable: bool = False  # may change when a run is resumed, although it affects it

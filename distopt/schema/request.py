@@ -17,7 +17,7 @@ REQUEST = "request"
 #: the settings that distopt gives a model from the user's code, with their defaults
 OWN_MODEL = {"precision": "float32", "sharding": "none", "statistics": "recompute"}
 #: the values that a choice gets for the settings that its file lacks
-ABSENT = {key: setting.absent for key, setting in SETTINGS.items() if setting.absent is not ...}
+NEUTRAL = {key: setting.neutral for key, setting in SETTINGS.items() if setting.neutral is not ...}
 
 
 def list_changed_keys(settings: Mapping[str, Any]) -> list[str]:
@@ -29,7 +29,7 @@ def list_changed_keys(settings: Mapping[str, Any]) -> list[str]:
 
 def read_chosen_defaults(settings: Mapping[str, Any]) -> dict[str, Any]:
     """Return what the packaged files give the choices among some dotted settings."""
-    defaults = ABSENT | flat(packaged("config"))
+    defaults = NEUTRAL | flat(packaged("config"))
     for key, choice in settings.items():
         if key.endswith(".name") and key != "experiment.name":
             defaults |= _read_choice(key.removesuffix(".name"), str(choice))

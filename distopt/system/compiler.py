@@ -1,19 +1,8 @@
-"""Options of XLA's compiler that its versions and devices may lack."""
+"""Options of XLA's compiler."""
 
-from functools import cache
 from typing import Any
 
 import jax
-
-
-@cache
-def has_flag(name: str) -> bool:
-    """Return whether this version of XLA has a compiler option; these are no stable interface."""
-    try:
-        jax.jit(lambda: None, compiler_options={name: True}).lower().compile()
-    except jax.errors.JaxRuntimeError:
-        return False
-    return True
 
 
 def choose_hasty_options() -> dict[str, Any] | None:

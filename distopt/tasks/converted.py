@@ -6,7 +6,7 @@ A module that runs eagerly has no graphs. Every process that computes builds it 
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Literal, NamedTuple
 
 import jax
@@ -15,6 +15,7 @@ import numpy as np
 
 from distopt.system.files import digest
 from distopt.tasks.alignment import aligned
+from distopt.tasks.module_call import UNRESOLVED, ModuleCall
 from distopt.tasks.torch_modules import EagerModule, ExportedModule
 
 Arrays = Mapping[str, np.ndarray]
@@ -66,9 +67,10 @@ class Converted:
     loaded: Mapping[str, int] = field(default_factory=dict)
     rebuild: Callable[[], Mapping[str, int]] | None = None
     load: Callable[..., Any] | None = None
+    call: ModuleCall = UNRESOLVED
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Converted, (self.module, self.frozen)
+        return partial(Converted, call=self.call), (self.module, self.frozen)
 
     @property
     def is_eager(self) -> bool:
@@ -110,6 +112,10 @@ class Converted:
     def noting(self, *warnings: str, **notes: str) -> "Converted":
         """Return the same with more warnings and notes for its task."""
         return self.replace_fields(notes={**self.module.notes, **notes}, warnings=[*self.module.warnings, *warnings])
+
+    def with_call(self, call: ModuleCall) -> Converted:
+        """Return the same with the resolved call of its module."""
+        return replace(self, call=call)
 
     def with_faults(self, *faults: str) -> "Converted":
         """Return the same with more faults for its task, for which a run is refused in either execution."""

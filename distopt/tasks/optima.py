@@ -197,12 +197,5 @@ def _compiled(task: Task) -> _Programs:
 
 
 def _fusing_gathers() -> dict[str, Any] | None:
-    """Return the compiler option, if XLA has it, that keeps sums from YNNPACK, where no gather is fused into them."""
-    options = {"xla_cpu_experimental_ynn_fusion_type": ""}
-    if jax.default_backend() != "cpu":
-        return None
-    try:
-        jax.jit(jnp.negative, compiler_options=options).lower(0.0).compile()
-    except RuntimeError, ValueError:
-        return None
-    return options
+    """Return the compiler option that keeps sums from YNNPACK, where no gather is fused into them."""
+    return {"xla_cpu_experimental_ynn_fusion_type": ""} if jax.default_backend() == "cpu" else None

@@ -19,7 +19,7 @@ from distopt.analysis.tuning.contest import rank_searches
 from distopt.analysis.tuning.record import Record
 from distopt.analysis.tuning.result import TuningResult
 from distopt.commands.run import _suggest_tuning
-from distopt.migrations.tunings import upgrade_finished_workload
+from distopt.migrations.findings import upgrade_findings
 from distopt.records import ACCURACY
 from distopt.report.answer.commands import spell_tuning
 from distopt.report.answer.screen import render_screen
@@ -216,7 +216,7 @@ def test_the_findings_of_an_old_tuning_keep_their_words_and_their_effect(tmp_pat
     del stored["labels"]  # as up to 0.11
     (tmp_path / records.NAME).write_text(json.dumps({"tunings": [stored | {"findings": old}]}))
     (record,) = records.read(tmp_path)
-    assert list(map(tuple, record.findings)) == upgrade_finished_workload({"remarks": old})["remarks"]
+    assert list(map(tuple, record.findings)) == upgrade_findings(old)
     findings = record.standings.findings
     assert len(findings) == len(old)
     assert [finding.kind for finding in findings if finding.kind not in KINDS] == ["shift"]

@@ -1,9 +1,7 @@
 """No command replaces a file of the user's with a table or a page, and each replaces its own."""
 
-import io
 from pathlib import Path
 
-import pandas as pd
 import pytest
 
 from distopt.cli import main
@@ -102,13 +100,3 @@ def test_a_file_that_the_user_names_is_replaced():
     Path("out/report.html").write_text("my notes")
     assert run_commands(["report out --output out/report.html"]) == {Path("out/report.html")}
     assert "distopt" in Path("out/report.html").read_text()
-
-
-@pytest.mark.slow
-def test_new_columns_come_after_those_of_the_last_release(capsys):
-    folders.sweep(Path("out"), ["agn"])
-    run_commands(["compare out --format csv"])
-    columns = list(pd.read_csv(io.StringIO(capsys.readouterr().out)))
-    released = (Path(__file__).parents[1] / "compat/recorded/columns-0.6.txt").read_text().split()
-    released[released.index("p_value")] = "verdict"
-    assert columns[: len(released)] == released

@@ -16,10 +16,9 @@ from distopt.analysis.tuning.stored_study import read_study
 from distopt.analysis.tuning.tuned import Tuned
 from distopt.cli import main
 from distopt.config import compose, validate
+from distopt.migrations.former_values import find_former_value
 from distopt.migrations.labels import parse_label
 from distopt.schema import SETTINGS
-from distopt.search.study.marks import compute_marks, describe_change
-from distopt.search.tune import plan_study
 
 STORED = Path(__file__).with_name("searches")
 FORMER_DEFAULTS = (
@@ -119,19 +118,6 @@ def test_a_study_keeps_its_special_cases_and_says_if_its_findings_are_lost(store
 
 
 @pytest.mark.slow
-def test_any_code_keeps_a_workload_that_0_11_finished(tmp_path):
-    workloads = {
-        "booth": f"launcher=sim model=booth dataset=none workers=2 steps=10 target=9 epochs=40 {FORMER_DEFAULTS}"
-    }
-    study = {"optimizers": ["adag optimizer.window=2,4", "diloco local=sgd"], "workloads": workloads}
-    (path := tmp_path / "study.yaml").write_text(json.dumps(study))
-    marks = compute_marks(plan_study(str(path), [f"output={tmp_path}"], None).workload("booth"))
-    stored_by_0_11 = {"asked": "1a233e32e14bfd7a", "code": "d6978fc7cef411c6", "loaded": "7ed5958c5c4e53cf"}
-    assert describe_change(stored_by_0_11, marks, any_code=True) is None
-    assert "the code has changed" in describe_change(stored_by_0_11, marks, any_code=False)
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize("stored", ["0.10"], indirect=True)
 @pytest.mark.parametrize(("kind", "command"), [("tuning", TUNE), ("study", "tune study.yaml")])
 def test_a_newer_format_is_refused_by_name_and_left_as_it_is(stored, capsys, kind, command):
@@ -208,7 +194,7 @@ def identify(workload):
 
 def test_a_newer_setting_counts_only_where_it_is_changed():
     workload = workload_of([validate(compose(["launcher=sim"]))])
-    newer = [key for key in workload if key in SETTINGS and workload[key] == str(SETTINGS[key].absent)]
+    newer = [key for key in workload if key in SETTINGS and workload[key] == str(find_former_value(key, workload))]
     assert {"adapter.threads", "dataset.normalize", "fragments.count"} <= {*newer}
     for key in newer:
         older = {other: value for other, value in workload.items() if other != key}

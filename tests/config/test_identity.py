@@ -57,11 +57,9 @@ def test_everything_else_counts(plain: dict[str, Any]) -> None:
     assert len(marks | {fingerprint(plain)}) == len(overrides) + 1
 
 
-def test_what_happens_without_a_lost_worker_counts_unless_the_run_then_fails(plain: dict[str, Any]) -> None:
+def test_what_happens_without_a_lost_worker_counts(plain: dict[str, Any]) -> None:
     marks = [fingerprint(changed(plain, f"launcher.on_worker_loss={loss}")) for loss in ("fail", "continue", "replace")]
-    older = {**plain, "launcher": {key: value for key, value in plain["launcher"].items() if key != "on_worker_loss"}}
     assert len(set(marks)) == 3
-    assert marks[0] == fingerprint(older)
 
 
 def test_files_count_by_their_content_and_not_by_their_place(tmp_path: Path) -> None:

@@ -48,5 +48,5 @@ def test_the_users_files_inherit_from_each_other_also_for_hydras_own_options(tmp
     write_choice(tmp_path, "schedule/inverse_time.yaml", "defaults: [inverse_sqrt, _self_]\nwarmup: 777\n")
     write_choice(tmp_path, "schedule/child.yaml", "defaults: [inverse_time]\n")
     assert compose(["schedule=child"], str(tmp_path)).schedule.warmup == 777
-    assert main(["run", "--config-dir", str(tmp_path), "schedule=child", "--cfg", "all"]) == 0
+    assert main(["run", "--config-dir", str(tmp_path), "schedule=child", "--cfg", "job"]) == 0
     assert "warmup: 777" in capsys.readouterr().out

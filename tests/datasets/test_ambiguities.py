@@ -102,16 +102,6 @@ def test_each_remedy_of_a_refusal_gives_its_reading(name):
     assert [measure(read(content, *words, *remedy)) for remedy in remedies] == expected
 
 
-@pytest.mark.parametrize("name", AMBIGUOUS)
-def test_a_run_of_an_earlier_release_is_not_refused(name):
-    content, words, _, _ = AMBIGUOUS[name]
-    Path("t.csv").write_text(content if isinstance(content, str) else content.to_csv(index=False))
-    stored = configure("dataset.kind=classes", *words) | {"release": "0.11"}
-    Path("config.yaml").write_text(pd.Series(stored).to_json())
-    Path("run.json").write_text("{}")
-    assert loaded(stored | {"resume": "."}).size > 10
-
-
 #: tables that resemble those above, with their settings and their number of features
 CLEAR = {
     "a weak name beside measurements": (BASE.assign(**{"class": COLOUR})[["u", "class", "v"]], [], 2),

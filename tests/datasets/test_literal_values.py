@@ -9,7 +9,6 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
-import yaml
 from pyarrow import feather
 from safetensors import safe_open
 
@@ -153,19 +152,3 @@ def test_predictions_exports_and_later_runs_know_the_values(values):
         seen = []
         predictions(run.export(), rows, model=lambda x, seen=seen: seen.append(x) or odds)
         np.testing.assert_allclose(seen[0], expected, atol=1e-6)
-
-
-@pytest.mark.slow
-def test_a_run_of_an_earlier_release_keeps_its_classes_rows_and_columns():
-    table = make_table(["hid", "hId", "had", "NA"]).assign(entry=range(ROWS), size=SIZE + 9)
-    total = {"kind": "Total", "size": table["size"].sum(), "label": "had", "entry": ROWS}
-    pd.concat([table, pd.DataFrame([total])]).astype({"kind": "category", "label": "category"}).to_parquet("t.parquet")
-    today = distopt.run(f"{RUN} dataset.file=t.parquet")
-    assert today.classes.tolist() == ["NA", "hId", "had", "hid"]
-    stored = today.config | {"release": "0.11"}
-    (today.folder / "config.yaml").write_text(yaml.safe_dump(stored))
-    (today.folder / "preprocessing.npz").unlink()
-    data = loading.loaded(stored | {"resume": str(today.folder)})
-    assert [name.lower() for name in sorted(data.encoding.classes, key=str.lower)] == ["had", "hid"]
-    assert data.encoding.columns.tolist() == ["kind", "size", "entry"]
-    assert data.size + len(data.validation[1]) == 3 * ROWS // 4 + 1

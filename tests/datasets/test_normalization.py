@@ -5,7 +5,7 @@ import pytest
 
 import distopt
 from distopt import datasets
-from distopt.config import compose, fingerprint, validate
+from distopt.config import compose, validate
 from distopt.datasets.dataset import classified
 from distopt.datasets.encoding import Source
 from distopt.datasets.transforms.scaling import ChannelNormalizer
@@ -52,12 +52,6 @@ def test_grey_images_have_one_channel():
 def test_senseless_values_are_refused(setting):
     with pytest.raises(ConfigError, match=r"dataset.normalize=.*\[mean, std\]"):
         load(setting)
-
-
-def test_stored_runs_keep_their_fingerprint():
-    config = validate(compose([]))
-    former = {**config, "dataset": {key: value for key, value in config["dataset"].items() if key != "normalize"}}
-    assert fingerprint(config) == fingerprint(former) != fingerprint(validate(compose(["dataset.normalize=true"])))
 
 
 def test_a_trained_model_brings_its_normalization():

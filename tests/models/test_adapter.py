@@ -16,7 +16,9 @@ from distopt.adapters.plain import plain_task
 from distopt.adapters.settings import Adapter
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
+from distopt.migrations.module_calls import recover_call
 from distopt.migrations.settings import completed
+from distopt.settings import changed
 from distopt.system.compiler import choose_hasty_options
 from distopt.training.building import build
 from distopt.training.checks import dependence, output_range, probes
@@ -201,7 +203,7 @@ def test_what_is_inferred_is_told_and_a_stored_run_keeps_what_it_had():
         "loss: cross-entropy; outputs: probabilities"
     ]
     del config["adapter"]
-    notes = dict(build(completed(config)).problem.model.notes)
+    notes = dict(build(changed(completed(config), {"adapter.call": recover_call({})})).problem.model.notes)
     assert (notes["outputs"], notes["arguments"].split(", ")[1]) == ("logits", "vocab_size=10 instead of 77")
 
 

@@ -1,6 +1,7 @@
 """Constructors get their settings under any name, in plain types and through decorators, and keep working defaults."""
 
 import functools
+import json
 
 import equinox as eqx
 import flax.linen as nn
@@ -20,6 +21,7 @@ from distopt.models.arguments import builder
 from distopt.models.containers import Containers
 from distopt.system.randomness import seed_globals
 from distopt.tasks.fields import Example, Structure
+from tests.compat.snapshots import date_back
 
 
 class Nnx(nnx.Module):
@@ -294,16 +296,24 @@ def test_constants_do_not_depend_on_the_trials_that_failed():
 
 
 @pytest.mark.slow
-def test_a_stored_run_is_rebuilt_with_the_sizes_that_it_had(tmp_path):
+@pytest.mark.parametrize("release", ["0.3", "0.11", None])
+def test_a_stored_run_is_rebuilt_with_the_sizes_that_it_had(tmp_path, release):
     words = f"launcher=sim workers=1 steps=2 evaluate.points=1 model={__name__}:flattening output={tmp_path}"
     run = distopt.run(words, "adapter.keep_defaults=false")
-    config = yaml.safe_load((run.folder / "config.yaml").read_text()) | {"release": "0.11"}
-    del config["adapter"]["keep_defaults"]
+    config = yaml.safe_load((run.folder / "config.yaml").read_text())
+    config["adapter"]["keep_defaults"] = True  # with which a search would find another call
     (run.folder / "config.yaml").write_text(yaml.safe_dump(config))
+    if release:
+        date_back(run.folder, release)
+    if release == "0.3":
+        info = json.loads((run.folder / "run.json").read_text())
+        (run.folder / "run.json").write_text(json.dumps({key: info[key] for key in info.keys() - {"adapter"}}))
 
     stored = distopt.load(run.folder, trust_code=True)
     assert stored.params["a/kernel"].shape == (64, 10)
     assert stored.predict(np.ones((2, 64))).shape == (2,)
+    assert distopt.run(words, init_from=run.folder).params["a/kernel"].shape == (64, 10)
+    assert distopt.run(words).params["a/kernel"].shape == (64, 6)
 
 
 def flattening(input_dim=5, out_dim=6, num_classes=3, *, rngs):

@@ -84,7 +84,7 @@ def test_seeds_sweeps_and_longer_runs_keep_the_finding(ask):
 def test_a_stored_run_goes_on_with_what_it_took_for_logits(ask, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(output_range, "_looks_normalized", lambda *_: False)
-        short = distopt.run(ask("single", "clamped", "checkpoint.every=5 adapter.found_probabilities=true"))
+        short = distopt.run(ask("single", "clamped", "checkpoint.every=5"))
     longer = distopt.run(f"resume={short.folder} steps=20")
     assert longer.info["adapter"]["outputs"] == "logits"
     assert any(output_range.NORMALIZED in warning for warning in longer.info["warnings"])

@@ -7,7 +7,6 @@ import jax.numpy as jnp
 import numpy as np
 import optax
 import pytest
-import yaml
 from flax import nnx
 
 import distopt
@@ -17,6 +16,7 @@ from distopt.errors import ConfigError
 from distopt.runner.preparation import validate_run
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.building import build
+from tests.compat.snapshots import date_back
 
 pytestmark = pytest.mark.slow
 
@@ -114,9 +114,7 @@ def test_micro_batches_are_refused_for_a_sum_and_not_for_a_mean_with_a_term(text
 
 def test_a_stored_run_without_labels_goes_on_without_them(text):
     run = distopt.run(f"{text} model={__name__}:Linen steps=2 evaluate.points=1")
-    assert validate_run(resuming(run.folder))["adapter"]["as_written"]
-    stored = yaml.safe_load((run.folder / "config.yaml").read_text())
-    del stored["adapter"]["as_written"]
-    (run.folder / "config.yaml").write_text(yaml.safe_dump(stored))
+    assert "minimizes" in dict(build(validate_run(resuming(run.folder))).problem.model.notes)
+    date_back(run.folder, "0.12")
     resumed = validate_run(resuming(run.folder, {"trust_code": True}))
     assert "minimizes" not in dict(build(resumed).problem.model.notes)

@@ -12,14 +12,10 @@ def make_loader(edited):
     return DataLoader([(np.full(1 + i % 3, 0.5 + (i == edited)), i % 2) for i in range(200)], collate_fn=list)
 
 
-def hash_data(edited, **changes):
+def hash_data(edited):
     settings = {"name": "object", "kind": "auto", "factory": f"{__name__}:make_loader", "arguments": {"edited": edited}}
-    return load_dataset(resolve_data(settings)._replace(**changes), Pretrained()).content
+    return load_dataset(resolve_data(settings), Pretrained()).content
 
 
 def test_an_edit_of_any_sample_changes_the_hash():
     assert hash_data(-1) == hash_data(-2) != hash_data(1)
-
-
-def test_a_run_of_an_earlier_release_finds_the_hash_that_it_recorded():
-    assert hash_data(-1, settles_doubts=False).startswith("b6d05d19a237ac7e")

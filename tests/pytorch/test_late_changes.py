@@ -22,6 +22,7 @@ from distopt.optimizers.synchronous import synchronous
 from distopt.rules import Commits, Statistic
 from distopt.rules.unused import USED_ZERO, OptionalParams, skip_unused
 from distopt.runs import checkpoints
+from distopt.settings import changed
 from distopt.system.late_changes import LateChangeError
 from distopt.tasks.converted import Inputs
 from distopt.training.building import build
@@ -36,12 +37,8 @@ def list_overrides(model, more=""):
     return f"launcher=sim model={late.__name__}:{model} dataset={dynamic.__name__}:points batch_size=8 {EAGER} {more}"
 
 
-def build_late(model, more="", **stored):
-    return build(validate(compose(list_overrides(model, more))) | stored)
-
-
-def spell_room(change):
-    return f"adapter.late_changes=[{change}]"
+def build_late(model, more="", room=()):
+    return build(changed(validate(compose(list_overrides(model, more))), {"adapter.late_changes": list(room)}))
 
 
 def take_steps(experiment, count, size=8):
@@ -70,7 +67,7 @@ def test_a_step_names_the_room_that_it_needs(how, change):
     with pytest.raises(LateChangeError) as raised:
         take_steps(experiment, 21)
     assert raised.value.changes[0] == change
-    assert take_steps(build_late("Surprising", f"model.how={how} {spell_room(change)}"), 22)["steps"] == 22
+    assert take_steps(build_late("Surprising", f"model.how={how}", room=[change]), 22)["steps"] == 22
 
 
 @pytest.mark.parametrize(
@@ -97,7 +94,7 @@ def test_state_that_commits_do_not_carry_may_change_only_if_evaluation_ignores_i
     assert experiment.method.optimizer.carried is None, "constant buffers are not sent"
     with pytest.raises(ValueError, match="changes shift, which evaluations would not get"):
         take_steps(experiment, 1, size=5)
-    experiment = build_late("Outlying", f"model.is_read=true {spell_room('shift:learnt')}")
+    experiment = build_late("Outlying", "model.is_read=true", room=["shift:learnt"])
     assert take_steps(experiment, 1, size=5)["shift"][0] == 1
     assert [statistic.name for statistic in experiment.method.optimizer.statistics] == ["shift"]
 
@@ -221,19 +218,6 @@ def test_only_a_gradient_that_is_0_throughout_is_missing():
         "used": [-0.5, -0.5],
         "sparse": [-0.5, -1.5],
     }
-
-
-@pytest.mark.parametrize(
-    ("model", "params", "state"),
-    [
-        ("Unfreezing", ["2.weight", "2.bias"], ["steps"]),
-        ("Renorming", ["0.weight", "0.bias", "2.weight", "2.bias"], []),
-        ("Sizing", ["body.weight", "body.bias"], []),
-    ],
-)
-def test_a_run_of_an_earlier_release_keeps_its_arrays(model, params, state):
-    arrays = build_late(model, "conversion_check=warn", release="0.11").problem.model.eager.arrays
-    assert (list(arrays.params), list(arrays.state)) == (params, state)
 
 
 def test_an_earlier_checkpoint_gets_the_state_that_its_commits_did_not_carry():

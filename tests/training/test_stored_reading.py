@@ -10,7 +10,6 @@ import yaml
 
 from distopt.config import compose, validate
 from distopt.datasets.encoding import FILE
-from distopt.errors import DataError
 from distopt.system.files import digest
 from distopt.training.plan.loading import loaded
 
@@ -88,16 +87,3 @@ def test_other_content_and_a_fresh_preprocessing_are_detected_anew():
     assert loaded(configure("dataset=csv init_from=run refit_preprocessing=true")).encoding.classes.tolist() == CLASSES
     Path("data").write_text(TABLE.assign(label=GARBLED * 20).to_csv(index=False), "utf-8")
     assert loaded(configure("dataset=csv init_from=run")).detected["file"]["encoding"] == "utf-8"
-
-
-def test_a_run_of_an_earlier_release_goes_on_with_the_rows_that_it_had():
-    table = TABLE.assign(town=["north", "south"] * 20).to_csv(index=False)
-    Path("data").write_text(table)
-    store("dataset=csv dataset.validation_fraction=0.5")
-    Path("data").write_text(table.replace("north", '"north', 1).replace("south", 'south"', 1))
-    info = json.loads(Path("run/run.json").read_text()) | {"contents": {"dataset.file": digest.of_file("data")}}
-    Path("run/run.json").write_text(json.dumps(info))
-    data = loaded(configure("dataset=csv dataset.validation_fraction=0.5 resume=run"))
-    assert data.size + len(data.validation[1]) == 39
-    with pytest.raises(DataError, match="line 2: a quotation mark"):
-        loaded(configure("dataset=csv init_from=run"))

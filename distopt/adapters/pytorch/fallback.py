@@ -76,7 +76,7 @@ class Trial:
     Args:
         build: returns the module, always with the same weights.
         x: a batch.
-        room: the late changes that earlier attempts have shown; None: it gets no room, nor for writes to parameters.
+        room: the late changes that earlier attempts have shown.
 
     Attributes:
         arrays: the initial parameters, buffers and state.
@@ -88,7 +88,7 @@ class Trial:
         faults: for which a run is refused.
     """
 
-    def __init__(self, build: Callable[[], Wrapped], x: Any, room: Sequence[str] | None = ()) -> None:
+    def __init__(self, build: Callable[[], Wrapped], x: Any, room: Sequence[str] = ()) -> None:
         self._build, self._x = build, x
         self._wrapped = wrapped = build()
         self._generators = side_effects.list_generators(wrapped)
@@ -116,19 +116,19 @@ class Trial:
         self._differences = self._choose_state([name for name in changed if name not in self.trained])
         counters = [name for name in self.state if name in changed and self._is_counter(name)]
         self.records: dict[str, np.ndarray] = {}
-        added = [] if room is None else self._make_room(observed, room, flags, changed)
+        added = self._make_room(observed, room, flags, changed)
         self.faults = watch.faults
         if observed.built:
             self.faults.append(f"it builds {listed(sorted(observed.built), 3)} in training; do that in its constructor")
             self._differences = []  # which follow from that
 
         self._statistics = [name for name in self.state if self._is_statistic(name)]
-        read_in_evaluation = select_names(room or (), LEARNT)
+        read_in_evaluation = select_names(room, LEARNT)
         learnable = [name for name in self.state if self._is_learnable(name) or name in read_in_evaluation]
         touched = {*changed, *observed.touched, *added, *read_in_evaluation}
         private = {name for name in learnable if not (counters or name in touched or is_assigned(wrapped.module, name))}
         self._learnt = [name for name in learnable if name not in private]
-        idle = {*observed.idle, *observed.toggled, *select_names(room or (), IDLE)}
+        idle = {*observed.idle, *observed.toggled, *select_names(room, IDLE)}
         self._idle = [name for name in self.trained if name in idle]
         private |= {name for name in self.state if name not in (*self._learnt, *self._statistics)}
         self.expected = Expectations(private, {*changed} - {*self.state}, bool(self._idle), room)

@@ -36,7 +36,7 @@ class Expectations(NamedTuple):
     private: Collection[str] = ()  # the state that evaluations do not get, and that is no running statistic
     scratch: Collection[str] = ()  # tensors that steps overwrite, although they are no state
     has_idle: bool = False  # whether the inner optimizer is prepared for parameters without a gradient
-    room: Collection[str] | None = ()  # the late changes that the run knows of; None: it cannot get more
+    room: Collection[str] = ()  # the late changes that the run knows of
 
 
 class Guard:
@@ -110,7 +110,7 @@ class Guard:
     def _ask_for_room(self, cause: str, changes: list[str]) -> None:
         """Raise LateChangeError, unless the run has tried to make room for all of these changes."""
         room = self._expected.room
-        if room is not None and any(change not in room for change in changes):
+        if any(change not in room for change in changes):
             raise LateChangeError(cause, changes)
 
     def _is_other_number(self, name: str) -> bool:

@@ -181,8 +181,6 @@ def compare_runs(
         warnings.warn(f"{describe_guess(guessed)}, to at least one of the runs", stacklevel=1)
     rows = [_rows(each, reference, target, *pair) for each, pair in zip(groups, chosen, strict=True)]
     table = pd.concat(rows, ignore_index=True)
-    for name in (HOLD_RATE, *OTHER_COSTS):  # after a tuning's columns, whose positions programs may rely on
-        table[name] = table.pop(name)
     shown = table.drop(columns=[*ORDERS]).assign(**tabulate_settings(groups))
     return Comparison(shown, groups, chosen, table[[*ORDERS]])
 

@@ -34,7 +34,7 @@ class Collate:
     def __init__(self, sources: Sequence[Source], classes: np.ndarray | None, *, fresh: bool) -> None:
         self.classes = classes  # of the first source's samples, for `choose_example`
         self._sources, self._fresh = sources, fresh
-        self._signature = _hash_probed(sources, floats=False)
+        self._signature = _hash_probed(sources)
         self._verified = True
 
     def __setstate__(self, state: dict[str, Any]) -> None:
@@ -60,7 +60,7 @@ class Collate:
         if self._verified:
             return
         same_sizes = all(source.length() == source.size for source in self._sources)
-        if not same_sizes or _hash_probed(self._sources, floats=False) != self._signature:
+        if not same_sizes or _hash_probed(self._sources) != self._signature:
             raise DataError(
                 f"{self._sources[0].where}: gives a worker other samples than the driver; make and split the data "
                 "inside the function, with a fixed seed, and give every node the same files"
@@ -85,8 +85,6 @@ def read(spec: ObjectSpec, sources: Sequence[Source], notes: Notes) -> RawSample
         first += source.size
     raw = unchanged.collect_fields(spec, sources, parts, Roles([NUMBER], [], label, key, [NUMBER]), notes)
     columns = [array for part in parts for array in part.names.values()]
-    if not spec.settles_doubts:
-        hashes = [_hash_probed(sources, floats=True)]
     content = digest.of_arrays([np.array(hashes), *columns])
     classes = _number_classes(sources[0], fields, parts[0].names.get(label) if label else None)
     collate = Collate(sources, classes, fresh=spec.options.augmentation == "fresh")
@@ -138,11 +136,11 @@ def _scan(source: Source, fields: Sequence[Field]) -> tuple[dict[Field, np.ndarr
     return {field: np.concatenate(parts) for field, parts in columns.items()}, hashes
 
 
-def _hash_probed(sources: Sequence[Source], *, floats: bool) -> str:
-    """Return a hash of some samples of each source. Another processor may round their floats differently."""
+def _hash_probed(sources: Sequence[Source]) -> str:
+    """Return a hash of some samples of each source, without the floats, which another processor may round otherwise."""
     arrays = [np.array([source.size for source in sources])]
     for source in sources:
-        arrays += _list_arrays(source.drawn(probed(source)), floats=floats)
+        arrays += _list_arrays(source.drawn(probed(source)), floats=False)
     return digest.of_arrays(arrays)
 
 

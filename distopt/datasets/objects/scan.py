@@ -63,12 +63,12 @@ class _Scan:
         self._on_demand = fresh if probe.random else streams
         self._kept: dict[Field, list[np.ndarray]] = {it.field: [] for it in self.collators}
         self._names = {it: self._listed(it) if self._on_demand and self._large else [] for it in named}
-        self._is_hashed = self._on_demand and probe.repeatable and not self._large and spec.settles_doubts
+        self._is_hashed = self._on_demand and probe.repeatable and not self._large
         self._hashes: list[str] = []  # of the samples that are read, and not kept
         even = all(len(lengths) < 2 for lengths in self._lengths.values())
         if not (self._on_demand and self._large and even and all(self._names.values())):
             self._read(each, seeded=probe.random and (fresh or not changed))
-        if self._large and probe.repeatable and spec.hashes_widely:  # the same whether it is kept or not
+        if self._large and probe.repeatable:  # the same whether it is kept or not
             self._hash_spread(each)
 
     def _hash_spread(self, each: int) -> None:

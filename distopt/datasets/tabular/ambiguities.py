@@ -25,7 +25,7 @@ SUFFIX = re.compile(r"(?![KMB])[A-Z]")  # that tells codes such as 12A and 12C a
 
 def require_clear_start(frame: Frame, file: InputFile, spec: TableSpec) -> None:
     """Refuse a table without a header if the lines before it look like samples, or its first row like names."""
-    if not spec.settles_doubts or frame.detected.get("header") is not False:
+    if frame.detected.get("header") is not False:
         return
     if frame.skipped:
         read, skip = (spec.advise("skip_rows", line) for line in (frame.skipped[0], frame.detected["skip_rows"]))
@@ -62,7 +62,7 @@ def _is_measurement(column: "pd.Series") -> bool:
 
 def require_clear_label(frame: Frame, label: str, spec: TableSpec, features: Collection[str]) -> None:
     """Refuse a label that is taken for its name if another column may be meant; `features` are known to be none."""
-    if not spec.settles_doubts or spec.options.label is not None or folded(label) not in LABELS:
+    if spec.options.label is not None or folded(label) not in LABELS:
         return
     unfit = {*frame.apart, key_in(frame, spec), *(name for name in frame.texts if _is_free_text(frame, name))} - {label}
     names = [name for name in frame.table.columns if name not in unfit and not IDENTIFIER.fullmatch(name)]
@@ -98,7 +98,7 @@ def _is_rival(frame: Frame, name: str, label: str, spec: TableSpec) -> bool:
 def require_plain_numbers(frame: Frame, roles: Roles, spec: TableSpec) -> None:
     """Refuse measurements that would be left out or one-hot encoded, because of units or words among them."""
     options = spec.options
-    if not (spec.settles_doubts and options.clean) or options.features is not None:
+    if not options.clean or options.features is not None:
         return
     lost = [name for name, why in roles.left_out.items() if why.endswith("different texts")]
     encoded = [name for name, kind in roles.features.items() if kind != NUMBERS]

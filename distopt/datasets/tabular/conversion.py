@@ -28,7 +28,7 @@ NOTES = "notes.json"
 FORM = "5"  # of the files that are made; another one makes them anew
 #: settings by which a table is read
 SAID = ("encoding", "skip_rows", "header", "sep", "decimal", "na_values", "keep_default_na", "clean", "precedent")
-OF_CODES = ("categorical", "follows_schema", "settles_doubts")  # and by which categories such as 1.10 are read as text
+OF_CODES = ("categorical", "follows_schema")  # and by which categories such as 1.10 are read as text
 NUMBER = np.dtype("<f8")
 
 
@@ -70,9 +70,8 @@ def convert(file: InputFile, spec: TableSpec, roles: Roles, parts: Iterator[Colu
         content = digest.of_file(file.path)
     except BROKEN as error:
         raise DataError(f"{file.setting}: cannot be read ({reason(error)})") from error
-    reading = file.charset, spec.options.trusts_quotes
     text = json.dumps(
-        [FORM, content, roles[:3], roles.cased, *make_cache_key(spec, *SAID, *OF_CODES), spec.kind, *reading],
+        [FORM, content, roles[:3], roles.cased, *make_cache_key(spec, *SAID, *OF_CODES), spec.kind, file.charset],
         default=list,
     )
     target = cache(CACHE) / hashlib.blake2b(text.encode(), digest_size=16).hexdigest()

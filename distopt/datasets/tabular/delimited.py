@@ -36,7 +36,7 @@ def tables(
     """
     import pandas as pd
 
-    if dialect.is_quoted and not dialect.arff and not options.trusts_quotes:
+    if dialect.is_quoted and not dialect.arff:
         refuse_stray_mark(path, dialect.encoding, dialect.sep, len(dialect.names), dialect.skip_rows, dialect.first)
     arguments = {
         "names": _columns(dialect),

@@ -78,7 +78,7 @@ def detect(path: Path, options: TableOptions) -> Dialect:
         columns = Precedent(numbers=precedent.numbers, texts=precedent.texts)
         with suppress(ValueError):  # a file that is ambiguous alone inherits all the same
             return detect(path, options._replace(precedent=columns))
-    is_quoted = sep != "\t" or options.trusts_quotes or not quotation.is_unquoted(path, encoding, lines, skipped)
+    is_quoted = sep != "\t" or not quotation.is_unquoted(path, encoding, lines, skipped)
     rows = {skipped + line: row for line, row in _rows(lines[skipped:], sep, is_quoted=is_quoted).items()}
     if not rows:
         raise ValueError("it holds no rows")

@@ -55,7 +55,7 @@ def read(frames: Mapping[InputFile, Frame], spec: TableSpec, source: Source, not
         parser = _make_parser(frame, roles, spec, source)
         parser.findings["summaries"] = removed[file]
         table = _parse_table(file, frames, parser, roles, spec)
-        if file.is_training and spec.settles_doubts and not is_chosen:
+        if file.is_training and not is_chosen:
             table, roles = _remove_leaks(table, roles, spec)
         tables.append(table)
         levels.append(parser.findings["levels"])

@@ -37,7 +37,7 @@ class _Statistics(NamedTuple):
 
 def remove_summaries(pieces: Iterator[Frame], options: TableOptions, removed: list[str]) -> Iterator[Frame]:
     """Yield the pieces of a table without the rows that summarize it, and add their descriptions to `removed`."""
-    if not (options.clean and options.settles_doubts):
+    if not options.clean:
         yield from pieces
         return
     last = next(pieces)

@@ -101,7 +101,7 @@ def _unify_spellings(labels: RawLabels, spec: TableSpec, notes: Notes) -> RawLab
     label, given = labels.columns[0], spec.options.categorical
     named = spec.advise("label", label) + " " if spec.options.label != label else ""
     apart = named + spec.advise("categorical", [*(given or ()), label])
-    if spec.settles_doubts and spec.kind == "classes" and given is not False and not are_slips(counts):
+    if spec.kind == "classes" and given is not False and not are_slips(counts):
         merging = "spell them alike" if given else f"set {named}{spec.advise('categorical', False)}"
         raise DataError(
             f"dataset.label={label}: {listed(groups[0], NAMED)} differ only in case in {labels.origin}; for different "

@@ -101,7 +101,7 @@ def _prepare_eager(
     hub.require_extra()
     from distopt.models.hf import eager
 
-    prepared, first = eager.prepare(source, shape, classes, kind, adapter.room)
+    prepared, first = eager.prepare(source, shape, classes, kind, adapter.late_changes)
     initial = partial(_redraw_fresh, first, prepared.module.arrays.fresh)
     return replace(prepared, initial=initial).replace_fields(obstacle=obstacle)
 

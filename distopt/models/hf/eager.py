@@ -35,7 +35,7 @@ class _Renamed:
 
 
 def prepare(
-    settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind, room: tuple[str, ...] | None
+    settings: Mapping[str, Any], shape: tuple[int, ...], classes: int, kind: Kind, room: tuple[str, ...]
 ) -> tuple[Converted, Arrays]:
     """Return a pinned model for some data, and the arrays that it starts from; raises ConfigError."""
     fresh: list[str] = []

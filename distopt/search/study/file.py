@@ -41,7 +41,7 @@ _QUOTED_ENTRY = re.compile(rf"""'[^']*{_OWN_SETTING.pattern}[^']*'|"[^"]*{_OWN_S
 _TAG = "tag:yaml.org,2002:"
 
 
-class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
+class _Loader(yaml.CSafeLoader):
     """Reads keys and the output folder as they are written, also `007` and `no`, and `1e-3` and `"5"` as numbers."""
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> Any:

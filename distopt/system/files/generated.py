@@ -1,8 +1,8 @@
 """Tables and pages whose name distopt chooses. They replace only what distopt wrote, never a file of the user's.
 
 If the user has a `report.html`, or has edited ours, the page is written to `report.distopt.html` instead. Each folder
-has a log of the checksums of what was written there. A file whose name is not in that log, as those of releases up to
-0.6, is recognized by its signature.
+has a log of the checksums of what was written there. A file whose name is not in that log is recognized
+by its signature.
 """
 
 import hashlib

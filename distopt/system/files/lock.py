@@ -16,11 +16,11 @@ PATIENCE_S, POLL_S = 0.2, 0.02  # `held` takes the lock for a moment
 
 def held(folder: Path) -> bool:
     """Return whether a process writes the folder; True where that cannot be told."""
-    return _locked(folder / LOCK) is not False or bool(_locked(folder))
+    return _locked(folder / LOCK) is not False
 
 
 def _locked(path: Path) -> bool | None:
-    """Return whether a file is locked, or a folder, as earlier releases lock them; None where that cannot be told."""
+    """Return whether a file is locked; None where that cannot be told."""
     try:
         handle = os.open(path, os.O_RDONLY | os.O_NONBLOCK)
     except OSError as error:
@@ -36,7 +36,7 @@ def _locked(path: Path) -> bool | None:
 
 def is_free(folder: Path) -> bool:
     """Return whether no process is known to write the folder."""
-    return not (_locked(folder / LOCK) or _locked(folder))
+    return not _locked(folder / LOCK)
 
 
 class Lock:
@@ -49,7 +49,7 @@ class Lock:
             ResultsError: another process holds the lock.
         """
         deadline = time.monotonic() + PATIENCE_S
-        while _locked(folder) or not (claim := Claim(folder / LOCK)).taken:
+        while not (claim := Claim(folder / LOCK)).taken:
             if time.monotonic() > deadline:
                 raise ResultsError(f"{folder}: its run is still in progress; wait for its end, or stop it")
             time.sleep(POLL_S)

@@ -6,17 +6,15 @@ decide otherwise: JAX_COMPILATION_CACHE_DIR names another folder, JAX_ENABLE_COM
 """
 
 import hashlib
-import importlib
 import os
 import platform
 import sys
 import time
 import warnings
-import zlib
+from compression import zstd
 from contextlib import suppress
 from importlib.metadata import version
 from pathlib import Path
-from types import ModuleType
 
 from distopt.system.files.folders import cache
 
@@ -50,13 +48,13 @@ def keep() -> None:
 
 
 def _place() -> str:
-    """Return the name of the folder for this compiler, compression, processor and number of threads."""
+    """Return the name of the folder for this compiler, processor and number of threads."""
     processor = platform.machine() + platform.processor()
     with suppress(OSError):
         lines = Path("/proc/cpuinfo").read_text().splitlines()
         processor += "".join(sorted({line for line in lines if line.startswith(("model name", "flags", "Features"))}))
     which = hashlib.sha256(processor.encode()).hexdigest()[:8]
-    return f"{version('jaxlib')}-{_find_codec().__name__}-{which}-{os.environ.get('PJRT_NPROC', 'all')}"
+    return f"{version('jaxlib')}-{which}-{os.environ.get('PJRT_NPROC', 'all')}"
 
 
 def _tidy(folder: Path) -> None:
@@ -67,12 +65,12 @@ def _tidy(folder: Path) -> None:
     """
     marker, now = folder / ".tidied", time.time()
     since = marker.stat().st_mtime if marker.exists() else 0.0
-    there, codec = {}, _find_codec()
+    there = {}
     for entry in os.scandir(folder):
         if entry.name.endswith(ENDING):
             with suppress(FileNotFoundError):  # another process tidies too
                 path, told = Path(entry.path), entry.stat()
-                if told.st_mtime < since or _is_whole(path.read_bytes(), codec):
+                if told.st_mtime < since or _is_whole(path.read_bytes()):
                     there[path] = told
                 else:
                     path.unlink()
@@ -87,17 +85,9 @@ def _tidy(folder: Path) -> None:
     os.utime(marker, (now, now))
 
 
-def _find_codec() -> ModuleType:
-    """Return the module with which JAX compresses programs. Asking JAX would import it before its variables are set."""
-    for name in ("compression.zstd", "zstandard"):
-        with suppress(ImportError):
-            return importlib.import_module(name)
-    return zlib
-
-
-def _is_whole(program: bytes, codec: ModuleType) -> bool:
+def _is_whole(program: bytes) -> bool:
     """Return whether a compressed program is complete."""
     try:
-        return bool(codec.decompress(program))
-    except Exception:  # each library has its own
+        return bool(zstd.decompress(program))
+    except zstd.ZstdError:
         return False

@@ -14,6 +14,7 @@ import tokenize
 import zipfile
 import zlib
 from collections.abc import Callable
+from compression import zstd
 from pathlib import Path
 from typing import IO, Any
 
@@ -29,7 +30,7 @@ from distopt.system.files.encodings import decoded
 BROKEN = (
     *(OSError, EOFError, ValueError, TypeError, LookupError, AttributeError, ArithmeticError, AssertionError),
     *(MemoryError, RuntimeError, SyntaxError, struct.error, tokenize.TokenError, yaml.YAMLError),
-    *(zipfile.BadZipFile, tarfile.TarError, zlib.error, lzma.LZMAError),
+    *(zipfile.BadZipFile, tarfile.TarError, zlib.error, lzma.LZMAError, zstd.ZstdError),
 )
 ACCESS_FAILURES = (errno.EACCES, errno.EIO, errno.EMFILE, errno.ENOMEM, errno.ESTALE, errno.ETIMEDOUT)
 LONGEST = 200  # characters of a reason
@@ -49,7 +50,6 @@ PACKINGS = {
     "zstd": rb"\x28\xb5\x2f\xfd",
     "zip": rb"PK\x03\x04",
 }
-_YAML = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 in_words = filesize.decimal  # a number of bytes with its unit
 
 
@@ -114,17 +114,19 @@ def packing(path: Path) -> str | None:
 
 def _opened(path: Path) -> Any:
     how = packing(path)
-    if how == "zstd":
-        import pyarrow as pa
-
-        return pa.input_stream(str(path), compression=how)
     if how == "zip":
         with zipfile.ZipFile(path) as archive:  # its file stays open for the member
             names = [name for name in archive.namelist() if not re.search(r"/$|^__MACOSX/|(^|/)\.", name)]
             if len(names) != 1:
                 raise ValueError(f"it is an archive of {len(names)} files; unpack it")
             return archive.open(names[0])
-    openers: dict[str | None, Callable[..., Any]] = {"gzip": gzip.open, "bzip2": bz2.open, "xz": lzma.open, None: open}
+    openers: dict[str | None, Callable[..., Any]] = {
+        "gzip": gzip.open,
+        "bzip2": bz2.open,
+        "xz": lzma.open,
+        "zstd": zstd.open,
+        None: open,
+    }
     return openers[how](path, "rb")
 
 
@@ -160,14 +162,14 @@ def read_mapping(path: Path) -> dict[str, Any]:
 
 def _parse_yaml(text: str) -> Any:
     depth = 0
-    for event in yaml.parse(text, Loader=_YAML):  # yaml.load on deep nesting overflows the C stack
+    for event in yaml.parse(text, Loader=yaml.CSafeLoader):  # yaml.load on deep nesting overflows the C stack
         depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
         if depth > DEEPEST:
             raise RecursionError
     return yaml.load(text, Loader=_Distinct)
 
 
-class _Distinct(_YAML):  # type: ignore[misc, valid-type]
+class _Distinct(yaml.CSafeLoader):  # type: ignore[misc, valid-type]
     """A loader that refuses a repeated key, whose first value PyYAML would drop, and reads versions as text."""
 
     def construct_document(self, node: yaml.Node) -> Any:

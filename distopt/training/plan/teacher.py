@@ -17,7 +17,7 @@ from distopt.records import Kind
 from distopt.rules import Params
 from distopt.runs import code, trust
 from distopt.runs.environment import list_concealed, resolve_settings
-from distopt.runs.late_changes import adopt_late_changes
+from distopt.runs.model_record import adopt_model_record
 from distopt.runs.moved import relocate_model
 from distopt.system.files import digest
 from distopt.system.files.npz import read_arrays
@@ -135,7 +135,7 @@ def _read(folder: Path) -> tuple[Teacher, Mapping[str, Any]]:
     try:
         arrays = read_arrays(folder / "model.npz").items()
         kept = {name: array for name, array in arrays if not name.startswith(statistics.KEPT_AVERAGE)}
-        config = adopt_late_changes(run.config, folder)
+        config = adopt_model_record(run.config, folder)
         return Teacher(folder, relocate_model(config, folder, run.info.get("contents") or {}), kept), run.info
     except BROKEN as error:
         raise ConfigError(

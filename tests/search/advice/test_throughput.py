@@ -88,12 +88,6 @@ def test_a_study_is_refused_with_both_remedies(capsys):
     assert "target=VALUE measures your own problem, and `distopt report study/mine` opens" in capsys.readouterr().err
 
 
-def test_the_released_columns_stay(command):
-    (row,) = json.loads(command("advise", "optimizer=sync", "optimizer.window=1", "--format", "json")[1])
-    assert {"update_s", "samples_per_s", "worker_wait", "why", "bounds"} <= row.keys()
-    assert "utilisation_1" in command("advise", "optimizer=sync", "optimizer.window=1", "--format", "csv")[1]
-
-
 def test_a_model_too_large_to_train_gets_utilisation(command, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     words = "model.hidden=[400000,400000] optimizer=sync cluster=ethernet_10g cluster.step.accelerator=h100 target=0.9"

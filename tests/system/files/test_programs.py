@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+from compression import zstd
 from pathlib import Path
 
 import pytest
@@ -47,7 +48,7 @@ def test_a_program_is_compiled_once_and_again_after_damage(tmp_path: Path) -> No
 
 def test_the_oldest_programs_go_when_there_is_no_room(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for i in range(8):
-        (tmp_path / f"{i}-cache").write_bytes(programs._find_codec().compress(bytes([i]) * 1000))
+        (tmp_path / f"{i}-cache").write_bytes(zstd.compress(bytes([i]) * 1000))
         os.utime(tmp_path / f"{i}-cache", (1000 + i, 1000 + i))
     size = sum(path.stat().st_size for path in tmp_path.iterdir())
     monkeypatch.setattr(programs, "MOST_BYTES", size)

@@ -9,8 +9,6 @@ from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 from unittest.mock import patch
 
-from distopt.errors import DistoptError
-
 DEFAULTS = {
     "RAY_ENABLE_UV_RUN_RUNTIME_ENV": "0",  # else `uv run` re-creates the environment for each actor
     "RAY_USAGE_STATS_ENABLED": "0",
@@ -65,14 +63,8 @@ def _reload_authentication(ray: Any) -> None:
     """Make Ray read mode and token again, which it caches for the life of the process."""
     if ray.is_initialized():
         return
-    try:
-        ray._raylet.Config.initialize("")
-        ray._raylet.AuthenticationTokenLoader.instance().reset_cache()
-    except (AttributeError, TypeError) as error:
-        raise DistoptError(
-            f"launcher: Ray {ray.__version__} is not supported ({error}); install distopt again, which brings a tested "
-            "version, or set launcher=sim"
-        ) from None
+    ray._raylet.Config.initialize("")
+    ray._raylet.AuthenticationTokenLoader.instance().reset_cache()
 
 
 def init(ray: Any, **options: Any) -> None:

@@ -2,7 +2,6 @@
 
 import argparse
 import doctest
-import importlib
 import re
 import shlex
 import subprocess
@@ -15,15 +14,15 @@ import optax
 import pytest
 
 import distopt
-from distopt.cli import main
+from distopt.advice.benchmark.definition import read_benchmark
+from distopt.advice.benchmark.request import read_request
+from distopt.advice.search.question import ask
+from distopt.cli import import_command, main
 from distopt.config import combine, validate
 from distopt.models.arguments import CONTEXT, INPUTS, OUTPUTS, RANDOM
 from distopt.runner.resources import Resources
 from distopt.schema.choices import descriptions
 from distopt.schema.overrides import Overrides
-from distopt.search.advice.question import ask
-from distopt.search.benchmark.definition import read_benchmark
-from distopt.search.benchmark.request import read_request
 from distopt.search.study.file import split_name
 from distopt.search.tune import build_workloads, plan_study
 from scripts import references
@@ -140,7 +139,7 @@ def test_commands_parse_and_compose(page, own, tmp_path, monkeypatch):
     Path("mine.yaml").write_text(*blocks(DOCS / "tuning.md", "yaml"))
     for name, *words in commands(page):
         parser = argparse.ArgumentParser(allow_abbrev=False)
-        importlib.import_module(f"distopt.commands.{name}").add_arguments(parser)
+        import_command(name).add_arguments(parser)
         args = parser.parse_intermixed_args(words[: words.index(">")] if ">" in words else words)
         if name == "tune":
             study, overrides = split_name(args.overrides)

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -10,6 +11,8 @@ from pathlib import Path
 
 import pytest
 
+import distopt
+from distopt.pytorch.hf import jobs
 from scripts.tools.processes import LIMIT_S
 
 ROOT = Path(__file__).parent.parent
@@ -89,3 +92,21 @@ def test_windows_gets_one_sentence():
     program = "import shutil, sys; sys.platform = 'win32'; import distopt.cli"
     (line,) = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True).stderr.splitlines()
     assert "WSL" in line
+
+
+def test_each_module_and_name_that_the_code_finds_by_name_exists():
+    package = Path(distopt.__file__).parent
+    references = set()
+    for source in package.rglob("*.py"):
+        references.update(re.findall(r'"(distopt(?:\.\w+){2,})(?::(\w+))?"', source.read_text()))
+    assert len(references) > 30
+    for module, name in references:
+        path = package.parent.joinpath(*module.split("."))
+        text = (path / "__init__.py" if path.is_dir() else path.with_suffix(".py")).read_text()
+        assert re.search(rf"^(def|class) {name}\b", text, re.MULTILINE) or not name, (module, name)
+
+
+def test_cached_conversions_depend_on_the_code_that_makes_them():
+    package = Path(distopt.__file__).parent
+    hashed = {path for pattern in jobs.CODE for path in package.glob(pattern)}
+    assert {package / "pytorch/export.py", package / "pytorch/hf/loading.py", package / "adapters/layouts.py"} <= hashed

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
-from typing import Any, ClassVar, NamedTuple, Protocol
+from typing import Any, ClassVar, Literal, NamedTuple, Protocol
 
 import numpy as np
 
@@ -11,10 +11,10 @@ from distopt.adapters.losses import UserLoss
 from distopt.adapters.settings import DEFAULT, Adapter
 from distopt.records import Kind
 from distopt.tasks import Task
-from distopt.tasks.converted import Converted
+from distopt.tasks.backend import PortableModel
 from distopt.tasks.fields import Example
 
-PYTORCH = "distopt.adapters.pytorch:PyTorch"
+PYTORCH = "distopt.pytorch.framework:PyTorch"
 #: by the Python module that defines a framework's class `Module`
 FRAMEWORKS = {
     "flax.linen.module": "distopt.adapters.linen:Linen",
@@ -66,6 +66,7 @@ class ModuleSetup:
     extra_settings: Mapping[str, Any] = field(default_factory=dict)  # for a function that passes `**kwargs` on
     dtype: str = "float32"  # of the samples, without a loss
     loss: UserLoss | None = None  # None: it returns logits, and the kind of the data chooses the loss
+    step: Literal["training_step", "validation_step"] | None = None  # the last of a module's own that the loss calls
     is_tentative: bool = False  # it keeps defaults that a later setup replaces, so its failure is no error
 
 
@@ -81,10 +82,18 @@ class CallConvention:
 class Probe(NamedTuple):
     """A module that has worked with a convention."""
 
-    adapt: Callable[[], Task | Converted]  # does the expensive rest
+    adapt: Callable[[], Task | PortableModel]  # does the expensive rest
     misreads_channels: bool = False  # its first convolution takes an image's width or height for the channels
     has_single_output: bool = False  # for two classes
     is_labelled: bool = False  # it gets its labels, and returns a loss beside its logits
+
+
+class OwnSteps(NamedTuple):
+    """The losses that call the steps of a Lightning module."""
+
+    training: Callable[..., Any]
+    validating: Callable[..., Any] | None  # also calls `validation_step`, if the module defines both
+    is_defined: bool  # else its `training_step` is empty, or a placeholder
 
 
 class Framework(Protocol):
@@ -95,6 +104,10 @@ class Framework(Protocol):
 
     def __init__(self, request: ModelRequest) -> None:
         self.request = request
+
+    def find_steps(self, module_type: type) -> OwnSteps | None:
+        """Return the losses of a class that has a `training_step`."""
+        return None
 
     def probe_outputs(self, build: BuildModule, convention: CallConvention) -> Probe:
         """Call a module with samples, and raise ValueError unless it returns their logits."""

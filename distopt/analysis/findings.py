@@ -1,5 +1,6 @@
 """The closed list of caveats: measured facts that could change a table of best settings."""
 
+from collections.abc import Sequence
 from enum import Enum, auto
 from typing import NamedTuple
 
@@ -12,6 +13,7 @@ class Finding(NamedTuple):
     kind: str  # one of `KINDS`
     optimizer: str | None  # the contender; None: it concerns all
     words: str  # the fact, and a setting only where the remedy follows from it
+    settings: Sequence[str] = ()  # the keys that it is about, for the summary of its kind
 
     def __str__(self) -> str:
         return f"{self.optimizer}: {self.words}" if self.optimizer else self.words
@@ -30,7 +32,7 @@ class Kind(NamedTuple):
     """A kind of finding."""
 
     effect: Effect
-    summary: str = ""  # stands for findings with different words, with `{}` for the keys in them; empty: not merged
+    summary: str = ""  # stands for findings with different words, with `{}` for their `settings`; empty: not merged
     names_methods: bool = False  # its words have keys of optimizers, for which people read titles
 
 

@@ -10,7 +10,7 @@ from distopt.cluster.collectives import Collective
 from distopt.cluster.laws import Law
 from distopt.cluster.links import Link, WorkerLinks
 from distopt.datasets.absences import Absences, read_absences
-from distopt.datasets.tabular.numeric import NumericTable, read_table
+from distopt.datasets.numeric_tables import NumericTable, read_table
 from distopt.errors import ConfigError
 from distopt.schema import SETTINGS, checks
 from distopt.schema.cluster import FASTER, HERE, LEAST_STEP_S

@@ -3,6 +3,7 @@
 import argparse
 from math import isfinite
 from pathlib import Path
+from pkgutil import resolve_name
 from typing import TYPE_CHECKING, Any
 
 from distopt.errors import ConfigError
@@ -113,11 +114,11 @@ def _network(args: argparse.Namespace) -> int:
 
     from distopt.cluster.files import write
     from distopt.cluster.links import Link
-    from distopt.launchers.ray.hosts.network import measure
     from distopt.report.table import plain
 
     if args.address and args.processes:
         raise ConfigError("--processes: a cluster has one process on each node; leave out --processes or --address")
+    measure = resolve_name("distopt.launchers.ray.hosts.network:measure")
     number, times = measure(args.address, args.processes or 2)
     links = {pattern: Link.fitted(pairs) for pattern, pairs in times.items()}
     path = Path(args.output or "cluster/network.yaml")

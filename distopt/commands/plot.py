@@ -94,7 +94,8 @@ def _draw(args: argparse.Namespace, sources: "Sources", found: "Comparison", dra
     from distopt.report.figures.looks import MANY
     from distopt.report.figures.names import tags
     from distopt.report.figures.options import current
-    from distopt.report.figures.plots import plot_run, write
+    from distopt.report.figures.plots import write
+    from distopt.report.figures.run_plots import plot_run
     from distopt.schema.costs import AXES
 
     folder = Path(args.output or (Path(args.paths[0]) / "plots" if len(args.paths) == 1 else "plots"))

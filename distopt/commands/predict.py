@@ -2,6 +2,7 @@
 
 import argparse
 import sys
+from pkgutil import resolve_name
 from typing import Any
 
 from distopt.commands import count
@@ -72,7 +73,9 @@ def main(args: argparse.Namespace) -> int:
         data = experiment.problem.dataset if known else None
         activations = footprint.activation_bytes(experiment) if data else 0
         servers = cluster.place_servers(load.workers).servers
-        needed = footprint.on_ray(experiment, data, activations, servers, args.nodes)
+        needed = resolve_name("distopt.launchers.ray.footprint:on_ray")(
+            experiment, data, activations, servers, args.nodes
+        )
         found |= {f"memory_{who}": size for who, size in needed.totals.items()}
         found["memory_sim"] = footprint.simulated(experiment, data, activations)
         found |= {"memory": needed.parts} if args.memory else {}

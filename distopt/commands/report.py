@@ -3,6 +3,7 @@
 import argparse
 import sys
 from pathlib import Path
+from pkgutil import resolve_name
 from typing import TYPE_CHECKING
 
 from distopt.commands import add_measure, add_runs, gathered, skipped
@@ -37,12 +38,12 @@ def main(args: argparse.Namespace) -> int:
     """Write the page or the archive and print its path; return 1 if a folder could not be read or there is no run."""
     from distopt.report import page
     from distopt.report.comparison.compare import compare_runs
-    from distopt.report.page.benchmark import render_benchmark
 
     if args.archive and args.output and args.output.suffix != ".zip":
         raise ResultsError(f"output={args.output}: an archive is a zip file; give a name that ends in .zip")
     folder = _choose_folder(args)
     if _asks_for_benchmark(args):
+        render_benchmark = resolve_name("distopt.advice.report.benchmark_page:render_benchmark")
         say(_save(page.REPORT, render_benchmark(Path(args.paths[0])).encode(), args))
         return 0
     found = gathered(args, lambda run: run.sent)
@@ -79,7 +80,7 @@ def _save(file: GeneratedFile, content: bytes, args: argparse.Namespace) -> Path
 
 def _asks_for_benchmark(args: argparse.Namespace) -> bool:
     """Return whether the folder of a benchmark is given, and no option that concerns its runs."""
-    from distopt.report.benchmark import ROWS_FILE
+    from distopt.report.page.advice_files import ROWS_FILE
 
     concerns_runs = args.trials or args.archive or any(getattr(args, name) is not None for name in COMPARED)
     return len(args.paths) == 1 and ROWS_FILE.find(Path(args.paths[0])).is_file() and not concerns_runs

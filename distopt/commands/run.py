@@ -4,8 +4,10 @@ import argparse
 import os
 import shlex
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -91,7 +93,7 @@ def main(arguments: list[str]) -> int:
         return 0
     watch = Watch()  # the start-up time of a run includes distopt's imports
     process.set_up()
-    preload.later("distopt.report.figures.plots")
+    preload.later("distopt.report.figures.run_plots")
     if any(argument.partition("=")[0] in INFORMING for argument in arguments):
         return _describe_request(parser, arguments)
     given = parser.parse_intermixed_args(arguments)
@@ -121,22 +123,34 @@ def main(arguments: list[str]) -> int:
 
 def _run_one(config: "DictConfig", arguments: list[str], watch: "Watch") -> int:
     """Carry out a single run, and show how it ended."""
-    from distopt.launchers.ray import early_cluster
     from distopt.system import process
 
-    with early_cluster.started_for(config):
+    with _start_cluster_early(config) as begin_end:
         from distopt.runner import run as runner  # imports JAX, while Ray starts
         from distopt.runner.display import Terminal
         from distopt.runs import checkpoints, commands
 
         finished = runner.run(config, Terminal(), watch, signals=True)
-        early_cluster.begin_end()
+        begin_end()
         commands.record(finished.folder)
         if finished.status in ("interrupted", "failed") and checkpoints.exists(finished.folder):
             process.mute_unread_output()
             say("the run has a checkpoint: repeat the command to resume it", file=sys.stderr)
         _show(finished, arguments)
     return EXIT_CODES.get(finished.status, 1)
+
+
+@contextmanager
+def _start_cluster_early(config: "DictConfig") -> Iterator[Callable[[], None]]:
+    """Start the cluster of a run on Ray for a block, and yield the function that lets it end in the background."""
+    from omegaconf import OmegaConf
+
+    if OmegaConf.select(config, "launcher.name", throw_on_resolution_failure=False) != "ray":
+        yield lambda: None
+        return
+    early_cluster = import_module("distopt.launchers.ray.early_cluster")
+    with early_cluster.started_for(config):
+        yield early_cluster.begin_end
 
 
 def _describe_request(parser: argparse.ArgumentParser, arguments: list[str]) -> int:
@@ -234,9 +248,9 @@ def _draw(run: "Run") -> None:
     """Draw the figures of a run, which takes longer than to make a short run."""
     with optional("no figures"):
         if len(run.commits):
-            from distopt.report.figures import plots  # imports matplotlib: nobody waits for that to read the end
+            from distopt.report.figures import run_plots  # imports matplotlib: nobody waits for that to read the end
 
-            plots.plot_run(run, run.folder / "plots")
+            run_plots.plot_run(run, run.folder / "plots")
 
 
 def _conclude_sweep(folders: Sequence[Path], statuses: Sequence[str], config: Any, arguments: Sequence[str]) -> str:

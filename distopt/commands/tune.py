@@ -65,7 +65,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--cost", action="store_true", help="only validate the tuning and count its runs")
     parser.add_argument(
-        "--any-code", action="store_true", help="keep a study's workloads that another version of distopt finished"
+        "--any-code", action="store_true", help="keep a study's finished workloads, although code has changed"
     )
 
 

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from importlib import import_module
 
 from distopt.config.composition import base
 from distopt.config.grammar import parse
@@ -26,14 +27,13 @@ def with_reader(overrides: Sequence[str], folder: str | None = None, name: str =
         return [*overrides]
     if "file" in base([each.input_line or "" for each in experiments], folder, name)[1].get("dataset", {"file": None}):
         return [*overrides]
-    from distopt.datasets.readers import is_fallback, suiting
-
+    detection = import_module("distopt.readers.detection")
     tabular = any(f"dataset.{key}" in given for key in packaged("dataset/csv").keys() - packaged("dataset/text").keys())
-    reader, model = suiting(path, given.get("dataset.label", "=null").partition("=")[2] != "null", tabular)
+    reader, model = detection.suiting(path, given.get("dataset.label", "=null").partition("=")[2] != "null", tabular)
     model = "gpt" if "dataset.text" in given else model
     unchosen = model and name == "config" and not given.keys() & {"model", "experiment"}
     chosen = [f"dataset={reader}", *[f"model={model}"] * bool(unchosen)]
-    if "model=gpt" not in overrides and "dataset.guessed" not in given and is_fallback(path, reader):
+    if "model=gpt" not in overrides and "dataset.guessed" not in given and detection.is_fallback(path, reader):
         chosen.append("dataset.guessed=true")
     return [*chosen, *overrides]
 

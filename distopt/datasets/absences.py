@@ -6,7 +6,7 @@ from math import inf
 import numpy as np
 from numpy.typing import NDArray
 
-from distopt.datasets.tabular.numeric import Numbers, NumericTable, read_table
+from distopt.datasets.numeric_tables import Numbers, NumericTable, read_table
 
 KEY = "cluster.failures.trace"
 SECONDS, ROUNDS = ("worker", "start_s", "end_s"), ("worker", "start_round", "end_round")

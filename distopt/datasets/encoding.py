@@ -26,7 +26,7 @@ class Encoding(NamedTuple):
     target: np.ndarray | None = None  # mean and scale of the numbers to predict: y = mean + scale · output
     users: np.ndarray | None = None  # their identifiers in the source, as text
     items: np.ndarray | None = None
-    fill: np.ndarray | None = None  # with the next three, see `distopt.datasets.transforms.columns`
+    fill: np.ndarray | None = None  # with the next three, see `distopt.readers.transforms.columns`
     categories: np.ndarray | None = None
     owners: np.ndarray | None = None
     baselines: np.ndarray | None = None
@@ -38,7 +38,7 @@ class Encoding(NamedTuple):
     indices: np.ndarray | None = None  # of sparse features: the first index in the file, and their number
     chat_template: np.ndarray | None = None  # of instruction records; empty if they were concatenated without one
     fields: np.ndarray | None = None  # of a user's samples: their `distopt.tasks.fields.Structure`, as JSON
-    pixel_range: np.ndarray | None = None  # with the next, see `distopt.datasets.transforms.pictures.ImageDecoder`
+    pixel_range: np.ndarray | None = None  # with the next, see `distopt.readers.transforms.pictures.ImageDecoder`
     image_shape: np.ndarray | None = None
     charset: np.ndarray | None = None  # the text encoding of a table of delimited text
     separator: np.ndarray | None = None  # see `read_separator`

@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 from distopt.datasets.encoding import Source
 from distopt.datasets.spec import DataSpec
-from distopt.datasets.transforms.pictures import Processor
+from distopt.datasets.transforms.processor import Processor
 from distopt.datasets.transforms.tokenizer import Tokenizer
 from distopt.errors import DataError
 from distopt.schema.dataset import BLOCK

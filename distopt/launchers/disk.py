@@ -1,17 +1,14 @@
 """The disk space of a run, in its folder and in scratch files, from shapes alone. See `docs/reference/clusters.md`."""
 
 import os
+from importlib import import_module
 from pathlib import Path
 from typing import NamedTuple
 
 from distopt.launchers.inprocess.engine_plan import plan_engine
-from distopt.launchers.ray.control import local_state
-from distopt.launchers.ray.control.snapshots import SNAPSHOT_MEMORY
-from distopt.launchers.ray.memory import count_rule_bytes, count_snapshot_bytes, memory
-from distopt.launchers.ray.transport.shared_memory import spills
+from distopt.launchers.memory import count_rule_bytes, count_worker_parts
 from distopt.runs.checkpoint_plan import AUTO
 from distopt.runs.checkpoints import KEPT
-from distopt.runs.provenance import cores
 from distopt.runs.recorder import RESERVE, RESERVED
 from distopt.system.files import scratch
 from distopt.system.files.folders import count_free_bytes
@@ -20,6 +17,7 @@ from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.shapes import replies, shapes
 from distopt.trees import tree_bytes
 
+ON_RAY = "distopt.launchers.ray.disk"
 COMMIT_BYTES = 300  # of a row, in the growing table and in its Parquet file
 
 
@@ -39,7 +37,7 @@ def estimate(experiment: Experiment, updates: int | None, has_model: bool = True
         has_model: False if only the number of parameters is known, from which no simulation's engine follows.
     """
     limits = experiment.spec.limits
-    checkpoint_bytes = _count_checkpoint_bytes(experiment, has_model) if _may_take_checkpoints(experiment) else 0
+    checkpoint_bytes = _count_checkpoint_bytes(experiment, has_model) if may_take_checkpoints(experiment) else 0
     at_once = KEPT + 1  # a new one is written before an old one goes
     asks_for_seconds = experiment.config["checkpoint"]["seconds"] not in (None, AUTO)
     if updates is not None and limits.checkpoints.every and not asks_for_seconds:
@@ -51,24 +49,7 @@ def estimate(experiment: Experiment, updates: int | None, has_model: bool = True
     }
     if not experiment.spec.execution.is_real:
         return DiskSpace(output, {})
-    state_bytes = tree_bytes(local_state.layout(experiment))
-    each = count_snapshot_bytes(experiment)
-    waiting = _count_snapshots(experiment, updates)
-    in_transit = 1 + min(experiment.workers, cores())  # the final center, and a snapshot for each actor that evaluates
-    if _evaluates_meanwhile(experiment):
-        waiting = min(waiting, 1 + scratch.FILE // each)  # a file is freed with its last snapshot
-        in_transit = 1
-    in_files = max(0, waiting - SNAPSHOT_MEMORY // each)
-    # The server holds a checkpoint, and the driver that and the one before.
-    copies = min(3, 2 * at_once)
-    return DiskSpace(
-        output,
-        {
-            "snapshots": (in_files + in_transit) * each if in_files else 0,
-            "states": 2 * experiment.workers * state_bytes if spills(experiment.workers, state_bytes) else 0,
-            "checkpoints": copies * max(0, checkpoint_bytes - scratch.IN_MEMORY),
-        },
-    )
+    return DiskSpace(output, import_module(ON_RAY).count_scratch_bytes(experiment, updates, checkpoint_bytes, at_once))
 
 
 def count_model_bytes(experiment: Experiment) -> int:
@@ -79,13 +60,13 @@ def count_model_bytes(experiment: Experiment) -> int:
 def _count_checkpoint_bytes(experiment: Experiment, has_model: bool) -> int:
     """Return about the size of one checkpoint."""
     params = count_model_bytes(experiment)
-    worker = memory(experiment).parts["worker"]
+    worker = count_worker_parts(experiment)
     optimizer = experiment.method.optimizer
     servers = 0 if experiment.method.peering else params + count_rule_bytes(experiment)
     if optimizer.above:  # each region also keeps the center and the message of its last exchange
         servers += (optimizer.synchrony.groups or 1) * (servers + 2 * params)
     if experiment.spec.execution.is_real:
-        state_bytes = tree_bytes(local_state.layout(experiment))
+        state_bytes: int = import_module(ON_RAY).count_state_bytes(experiment)
         has_replicas = experiment.method.peering and experiment.method.peering.meetings
         return servers + experiment.workers * (state_bytes + (params if has_replicas else 0))
     if has_model and experiment.spec.execution.is_simulated and plan_engine([experiment]).kind.is_vectorized:
@@ -96,19 +77,11 @@ def _count_checkpoint_bytes(experiment: Experiment, has_model: bool) -> int:
     return servers + experiment.workers * (replica + worker["local"] + worker["rule"])
 
 
-def _may_take_checkpoints(experiment: Experiment) -> bool:
+def may_take_checkpoints(experiment: Experiment) -> bool:
     """Return whether a run asks for checkpoints, or may need them to replace a worker once its servers are placed."""
     execution = experiment.spec.execution
     may_restart = experiment.mode not in ("server", "gossip") or execution.colocates_servers
     return experiment.spec.limits.checkpoints.is_asked or (execution.faults.replaces_workers and may_restart)
-
-
-def _evaluates_meanwhile(experiment: Experiment) -> bool:
-    return _may_take_checkpoints(experiment) or bool(experiment.evaluation.goals)
-
-
-def _count_snapshots(experiment: Experiment, updates: int | None) -> int:
-    return 1 + (updates // experiment.evaluation.every if updates else experiment.evaluation.points)
 
 
 def check(experiment: Experiment) -> list[str]:

@@ -1,4 +1,4 @@
-"""The peak memory of a run: its arrays, plus activations, data and the runtimes of its processes."""
+"""The peak memory of a simulation: its arrays, plus activations, data and its runtime."""
 
 import math
 from contextlib import suppress
@@ -6,9 +6,11 @@ from contextlib import suppress
 from distopt.datasets import Dataset
 from distopt.datasets.dataset import in_memory
 from distopt.errors import ConfigError
-from distopt.launchers.ray.hosts.layout import count_team
-from distopt.launchers.ray.memory import Memory, count_device_bytes, count_rule_bytes, count_snapshot_bytes, memory
-from distopt.launchers.ray.object_store import count_store_bytes
+from distopt.launchers.memory import (
+    count_device_bytes,
+    count_server_parts,
+    count_worker_parts,
+)
 from distopt.runs.provenance import cores
 from distopt.system.process import KEPT_UP_TO
 from distopt.training.checks.capacity import fit_to_device
@@ -17,12 +19,7 @@ from distopt.training.plan.flops import step_bytes
 from distopt.training.plan.shapes import shapes
 from distopt.trees import tree_bytes
 
-# Proportional set sizes with a tiny model, on Linux; `python -m scripts.bench --only estimates` checks the sums.
-ACTOR, DRIVER, RAY, SIMULATOR = 225_000_000, 250_000_000, 180_000_000, 400_000_000
-# What a process's peak resident set has beyond that: libraries that all share, and the compiler while it runs.
-LIBRARIES = 400_000_000
-INITIALIZING = 4  # copies of the parameters in a process that draws the initial ones beside a center
-INDEX_BYTES = 4  # of a sample in a shard, or in a shuffle
+SIMULATOR = 400_000_000  # its proportional set size with a tiny model, on Linux
 
 
 def activation_bytes(experiment: Experiment) -> int:
@@ -32,74 +29,9 @@ def activation_bytes(experiment: Experiment) -> int:
     return step_bytes(experiment) - tree_bytes(shapes(experiment).params)
 
 
-def on_ray(experiment: Experiment, data: Dataset | None, activations: int, servers: int = 1, nodes: int = 1) -> Memory:
-    """Return `memory` with what comes on top; the fullest node is the driver's.
-
-    On one node workers share as many actors as this machine has cores; on several each has its own, or its
-    team of `launcher.actors_per_worker`, whose actors divide its activations. With `data`, the parts of each
-    process bound its peak resident set; the node's sum leaves out what is `shared`.
-    """
-    arrays, params = memory(experiment, servers, nodes), tree_bytes(shapes(experiment).params)
-    workers = math.ceil(experiment.workers / nodes)
-    each = experiment.spec.execution.actors.workers_per_actor or experiment.mode == "allreduce"
-    each = each or experiment.sizes.devices > 1
-    actors = math.ceil(workers / each) if each else min(workers, cores()) if nodes == 1 else workers
-    evaluates = experiment.spec.limits.checkpoints.is_asked or bool(experiment.evaluation.goals)
-    team_size = count_team(experiment.spec.execution)
-    indices = INDEX_BYTES * data.size if data else 0
-    worker = {"activations": activations, "runtime": team_size * ACTOR}
-    if data:  # all shards; a shuffle of its own, and the next one or that of an evaluation
-        worker["indices"] = 2 * indices + indices // experiment.workers
-    server = _count_server_copies(experiment, arrays, servers) | {"runtime": ACTOR}
-    copies = max(INITIALIZING * params, 2 * count_snapshot_bytes(experiment))
-    helpers = {"driver": {"parameters": INITIALIZING * params, "indices": indices, "runtime": DRIVER}}
-    if evaluates:
-        helpers["evaluator"] = {"parameters": copies, "indices": 2 * indices, "runtime": ACTOR}
-    node = {
-        "driver": DRIVER + RAY + indices + params,  # it initializes only after training
-        "evaluator": sum(helpers.get("evaluator", {}).values()),
-        "store": count_store_bytes(experiment),
-        "data": _data_bytes(data),  # the driver's
-    }
-    parts = {"server": arrays.parts.get("server", {}) | server, "worker": arrays.parts["worker"] | worker}
-    if data:
-        frozen = tree_bytes(converted.frozen) if (converted := experiment.problem.model.converted) else 0
-        shared = {who: LIBRARIES + (_data_bytes(data) + frozen) * (who != "server") for who in parts | helpers}
-        shared["worker"] += _count_mapped_bytes(experiment, arrays)
-        parts = {who: held | {"shared": shared[who]} for who, held in (parts | helpers).items()}
-    hosts = math.ceil(servers / nodes)
-    idle = (workers - actors) * arrays.parts["worker"]["gradients"]  # an actor computes one window at a time
-    if team_size > 1:
-        actors = math.ceil(experiment.workers * team_size / nodes)
-    computing = actors * sum(worker.values()) // team_size
-    return Memory(
-        parts | {"node": node}, arrays.node - idle + computing + hosts * sum(server.values()) + sum(node.values())
-    )
-
-
-def _count_mapped_bytes(experiment: Experiment, arrays: Memory) -> int:
-    """Return what a worker maps of its server's memory: its slots, and the state that it resumes with."""
-    if experiment.mode == "allreduce":
-        return 0
-    layout, worker = shapes(experiment), arrays.parts["worker"]
-    slots = 0 if worker["slots"] else tree_bytes((layout.message, layout.reply, layout.reply, layout.center))
-    return slots + (worker["local"] + worker["rule"]) * experiment.spec.limits.uses_checkpoints
-
-
-def _count_server_copies(experiment: Experiment, arrays: Memory, servers: int) -> dict[str, int]:
-    """Return what a server holds only at the start and at checkpoints. Workers' states stay in scratch files."""
-    center = tree_bytes(shapes(experiment).params)
-    copies = {"center": 2 * center, "rule": count_rule_bytes(experiment)} if experiment.mode == "allreduce" else {}
-    held = arrays.parts.get("server", copies)
-    if experiment.spec.limits.uses_checkpoints and "clients" not in held:  # the restored state beside the initial one
-        copies["checkpoint"] = center // servers + held.get("rule", 0)
-    return copies
-
-
 def simulated(experiment: Experiment, data: Dataset | None, activations: int) -> int:
     """Return the bytes of a simulation, in which each core computes one window at a time."""
-    parts, workers = memory(experiment).parts, experiment.workers
-    worker, server = parts["worker"], parts.get("server", {})
+    worker, server, workers = count_worker_parts(experiment), count_server_parts(experiment), experiment.workers
     params, computing = tree_bytes(shapes(experiment).params), min(workers, cores())
     held = workers * (worker["local"] + worker["rule"]) + server.get("rule", 0) + server.get("pulled", 0)
     held += server.get("clients", 0) if experiment.start else 0  # a simulation writes checkpoints without a copy
@@ -107,8 +39,8 @@ def simulated(experiment: Experiment, data: Dataset | None, activations: int) ->
     ended = min(workers, experiment.budget.quorum + computing)  # those of an update, and those computed ahead meanwhile
     windows = ended * params + computing * (worker["gradients"] + activations)
     windows += computing * (params + worker["gradients"]) * (params <= KEPT_UP_TO)  # freed, but kept by each thread
-    frozen = tree_bytes(converted.frozen) if (converted := experiment.problem.model.converted) else 0
-    return SIMULATOR + 2 * _data_bytes(data) + frozen + server.get("center", params) + held + own + windows
+    frozen = tree_bytes(experiment.problem.model.backend.frozen)
+    return SIMULATOR + 2 * count_data_bytes(data) + frozen + server.get("center", params) + held + own + windows
 
 
 def simulated_on_gpu(experiment: Experiment, devices: int = 1) -> int:
@@ -116,10 +48,11 @@ def simulated_on_gpu(experiment: Experiment, devices: int = 1) -> int:
     workers = count_device_bytes(experiment, math.ceil(experiment.workers / devices), replicas=1)
     if experiment.spec.execution.devices.is_sharded:  # the server is on the host
         return workers
-    server = memory(experiment).parts.get("server", {})
+    server = count_server_parts(experiment)
     center = tree_bytes(shapes(experiment).params)
     return workers + (center + sum(server.get(part, 0) for part in ("rule", "pulled"))) // devices
 
 
-def _data_bytes(data: Dataset | None) -> int:
+def count_data_bytes(data: Dataset | None) -> int:
+    """Return the size of the training samples that are in memory."""
     return in_memory(data.train) if data else 0

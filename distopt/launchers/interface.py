@@ -6,10 +6,17 @@ worker; a worker's parameters change only by its own steps and by `adopt`; batch
 """
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Protocol
+from importlib import import_module
+from typing import Any, Protocol, cast
 
 from distopt.records import Interrupted, Launch, Watch
 from distopt.training.plan.experiment import Experiment
+
+LAUNCHERS = {
+    "sim": "distopt.launchers.sim",
+    "replay": "distopt.launchers.replay",
+    "ray": "distopt.launchers.ray.launch",
+}
 
 
 class Launcher(Protocol):
@@ -27,18 +34,7 @@ class Launcher(Protocol):
 
 def load_launcher(config: Mapping[str, Any]) -> Launcher:
     """Return the launcher that a resolved configuration chooses, and import no other."""
-    name = config["launcher"]["name"]
-    if name == "sim":
-        from distopt.launchers import sim
-
-        return sim
-    if name == "replay":
-        from distopt.launchers import replay
-
-        return replay
-    from distopt.launchers.ray import launch
-
-    return launch
+    return cast(Launcher, import_module(LAUNCHERS[config["launcher"]["name"]]))
 
 
 def is_virtual(config: Mapping[str, Any]) -> bool:

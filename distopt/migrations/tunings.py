@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from distopt.migrations.findings import upgrade_findings
+from distopt.migrations.findings import add_settings, upgrade_findings
 from distopt.migrations.former_values import find_former_value
 from distopt.migrations.labels import parse_label
 from distopt.migrations.settings import RETIRED, estimate_request
@@ -25,6 +25,7 @@ def upgrade_record(stored: Mapping[str, Any]) -> dict[str, Any]:
     """Return an entry of `tuning.json` in today's format."""
     upgraded = {**LACKING, **stored} if "labels" in stored else {**LACKING, **_upgrade_fields(stored)}
     upgraded["workload"] = {key: value for key, value in stored["workload"].items() if key not in RETIRED}
+    upgraded["findings"] = list(map(add_settings, upgraded["findings"]))
     if "setups" not in upgraded:
         upgraded["setups"] = {label["text"]: _estimate_setup(upgraded, label) for label in upgraded["labels"]}
     return upgraded

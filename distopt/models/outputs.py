@@ -17,10 +17,11 @@ from distopt.adapters.frameworks import ModelRequest
 from distopt.errors import ConfigError
 from distopt.rules import Params
 from distopt.tasks import Batch, Key, ModelState, Task, classes, labels, numbers, tokens
+from distopt.tasks.backend import UNBOUNDED
 from distopt.tasks.classes import FLOOR
+from distopt.tasks.module_call import UNRESOLVED
 from distopt.tasks.returned_loss import RETURNED_LOSS
 from distopt.tasks.target_units import UNITS
-from distopt.tasks.torch_modules import UNBOUNDED
 
 #: the standard measures, which take an output for each class, and what they minimize
 LOSSES: dict[Callable[..., Any], str] = {
@@ -60,7 +61,7 @@ def as_logits(task: Task, name: str, request: ModelRequest) -> Task:
         is_standardized = request.adapter.call.is_standardized
         if is_standardized is None:
             is_standardized = in_eval.activation == UNBOUNDED and task.auxiliary != RETURNED_LOSS
-        task = task.with_call(task.call._replace(is_standardized=is_standardized))
+        task = task.with_call((task.call or UNRESOLVED)._replace(is_standardized=is_standardized))
         return task if is_standardized else task.noting(**{UNITS: "the target's own"})
 
     traces = {False: in_eval, True: in_training}  # by whether it trains
@@ -108,13 +109,13 @@ def _describe_inputs(request: ModelRequest) -> Any:
 
 
 def _trace_outputs(task: Task, request: ModelRequest, *, training: bool) -> OutputTrace:
-    if eager := task.eager:
+    if eager := task.backend.observed:
         return OutputTrace(eager.output_shape, eager.train_activation if training else eager.eval_activation)
 
     def outputs(frozen: Any, params: Params, state: ModelState, x: Any) -> Any:
         return task.holding(frozen).forward(params, state, (x, None), jax.random.key(0) if training else None)[0]
 
-    frozen = dict(task.converted.frozen) if task.converted else {}
+    frozen = dict(task.backend.frozen)
     try:
         traced = jax.make_jaxpr(outputs)(frozen, *task.initial, _describe_inputs(request))
         given = [""] * len(frozen) + [UNBOUNDED] * len(jax.tree.leaves(task.initial[0]))

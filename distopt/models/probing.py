@@ -12,14 +12,14 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from distopt import plugins
-from distopt.adapters import binding, layouts, lightning
+from distopt.adapters import binding, layouts
 from distopt.adapters.frameworks import PYTORCH, CallConvention, Framework, ModelRequest, ModuleSetup, Probe
 from distopt.adapters.labelling import Labelling, choose_labelling
 from distopt.adapters.losses import NoLossError, UnbuiltError
 from distopt.errors import listed
 from distopt.models.arguments import UNAMBIGUOUS, Builder
 from distopt.models.containers import Containers, Progress, choose_containers
-from distopt.models.conventions import describe_call, has_validation_step, list_conventions
+from distopt.models.conventions import describe_call, list_conventions
 from distopt.models.foreign import NEEDS_PYTORCH, UserModule, guard_model_code
 from distopt.plugins.process_group import ProcessGroupError, explaining_process_group
 from distopt.system import randomness
@@ -27,7 +27,7 @@ from distopt.system.files.untrusted import reason
 from distopt.system.late_changes import COUNTERS, CounterRead
 from distopt.system.torch_version import describe_outdated_torch
 from distopt.tasks import Task
-from distopt.tasks.converted import Converted
+from distopt.tasks.backend import PortableModel
 
 
 class ProbeFailure(NamedTuple):
@@ -44,14 +44,14 @@ class ProbeFailure(NamedTuple):
 class ProbeResult(NamedTuple):
     """An adapted module, and how it was found."""
 
-    model: Task | Converted
+    model: Task | PortableModel
     convention: CallConvention
     builder: Builder
     failures: list[ProbeFailure]
     is_labelled: bool
 
 
-def adapt_module(name: str, module: UserModule, request: ModelRequest) -> Task | Converted:
+def adapt_module(name: str, module: UserModule, request: ModelRequest) -> Task | PortableModel:
     """Return the task of a JAX module, or the conversion of PyTorch's; raises ConfigError."""
     with guard_model_code(name):
         if module.framework != PYTORCH and request.is_collated:
@@ -67,10 +67,10 @@ def adapt_module(name: str, module: UserModule, request: ModelRequest) -> Task |
             return _search_conventions(module, request._replace(adapter=adapter))
 
 
-def _search_conventions(module: UserModule, request: ModelRequest) -> Task | Converted:
+def _search_conventions(module: UserModule, request: ModelRequest) -> Task | PortableModel:
     module = module._replace(containers=_choose_containers(module, request))
     framework: Framework = resolve_name(module.framework)(request)
-    conventions = list_conventions(module, request, framework.has_channels_first)
+    conventions = list_conventions(module, framework)
     if not conventions:
         raise ValueError("it can no longer be called as in the stored run; bring back that run's code")
     result = probe_conventions(framework, module, conventions)
@@ -100,7 +100,7 @@ def _try_containers(module: UserModule, request: ModelRequest, containers: Conta
         progress = Progress.BUILT
         return made
 
-    for convention in list_conventions(module, request, framework.has_channels_first):
+    for convention in list_conventions(module, framework):
         with suppress(Exception):  # code of others may fail in any way
             builder = module.bind_arguments(convention.setup)
             watched = builder._replace(build=partial(construct, builder))
@@ -207,7 +207,7 @@ def _record_failure(
     ends_setup = has_worked or isinstance(error, UnbuiltError | NoLossError | ProcessGroupError)
     if setup.loss:
         message = str(error) if ends_setup else setup.loss.explain_error(error)
-        is_final = has_worked and not isinstance(setup.loss.function, lightning.Steps)  # later setups call fewer steps
+        is_final = has_worked and not setup.step  # later setups call fewer steps
     else:
         message = str(error) if ends_setup else reason(error) + plugins.line_of(error)
         is_final = ends_setup and not setup.extra_settings
@@ -322,7 +322,7 @@ def _list_warnings(result: ProbeResult, module: UserModule, request: ModelReques
     """Return a warning if a module's `validation_step` is not used."""
     setup, name = result.convention.setup, module.module_type.__name__
     of_other_setup = [failure for failure in result.failures if failure.convention.setup is not setup]
-    if of_other_setup and has_validation_step(module, request):
+    if any(failure.convention.setup.step == "validation_step" for failure in of_other_setup):
         problem = _explain_setup(of_other_setup, request)
         return [f"{name}: evaluations use training_step; with validation_step {problem}"]
     return []

@@ -47,6 +47,11 @@ CONVOLUTIONAL = ("cnn", "resnet")  # which take images with their channels last
 OTHERS_READ = {"name", "statistics", "sharding", "precision"}  # of the group `model`, but not read by factories
 
 
+def import_pretrained() -> Any:
+    """Return the module of `model=hf`."""
+    return importlib.import_module("distopt.pytorch.hf")
+
+
 def find_model(name: str, has_data: bool) -> Any:
     """Return `find_factory`; raises ConfigError for an unknown name, and if data are lacking or not wanted."""
     if name in ANALYTIC and has_data:

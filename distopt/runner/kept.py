@@ -39,11 +39,12 @@ from distopt.system.files.atomic import replacing, write_atomically
 from distopt.system.files.lock import Lock
 from distopt.system.files.rescue import make_refuge, retry_write
 from distopt.system.files.untrusted import BROKEN, read_mapping
+from distopt.tasks.module_call import UNRESOLVED
 from distopt.training.checks.schedule_fit import ScheduleWatch
 from distopt.training.evaluation.constant_loss import compute_constant_loss
 from distopt.training.evaluation.optimum import known
 from distopt.training.evaluation.saving import with_state
-from distopt.training.plan import per_client, state_dict, weights
+from distopt.training.plan import per_client, weights
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import step_flops
 from distopt.training.plan.shapes import count_gradients
@@ -293,10 +294,12 @@ def _has_asked_for_checkpoints(folder: Path) -> bool:
 
 def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
     """Return what `run.json` holds from the start."""
-    data, converted = experiment.problem.dataset, experiment.problem.model.converted
+    data, model = experiment.problem.dataset, experiment.problem.model
     clipping = experiment.method.optimizer.clipping
     # A pretrained model is converted in another process, so this one has not imported them.
-    frameworks = hub.PACKAGES if experiment.config["model"]["name"] == "hf" else ["torch"] if converted else []
+    frameworks = (
+        hub.PACKAGES if experiment.config["model"]["name"] == "hf" else ["torch"] if model.backend.execution else []
+    )
     return {
         "fingerprint": configuration.fingerprint(experiment.config),
         "workload": configuration.workload(experiment.config),
@@ -313,10 +316,9 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "attackers": [*attackers(experiment.config["attack"], experiment.budget.clients)],
         "title": read_own_title(experiment.config["optimizer"]["name"]),
         "parameters": experiment.problem.parameters,
-        "converted": experiment.problem.model.converted is not None,
-        "execution": experiment.problem.model.converted
-        and ("eager" if experiment.problem.model.eager else "converted"),
-        state_dict.KEY: converted and state_dict.describe_state_dict(converted, experiment.config["model"])._asdict(),
+        "converted": model.backend.execution is not None,
+        "execution": model.backend.execution,
+        "state_dict": model.backend.outline_weights(experiment.config["model"]),
         "evaluated": experiment.method.optimizer.evaluated_words,
         "peering": experiment.method.peering.told if experiment.method.peering else None,
         "pulls": experiment.method.optimizer.worker.pull,
@@ -328,7 +330,7 @@ def _info(experiment: Experiment, clock: str) -> dict[str, Any]:
         "shape": list(data.shape) if data else None,
         "data": list(data.told) if data else [],
         "adapter": dict(experiment.problem.model.notes),
-        "call": experiment.problem.model.call._asdict(),
+        "call": (model.call or UNRESOLVED)._asdict(),
         "detected": dict(data.detected) if data else {},
         "metrics": [metric._asdict() for metric in experiment.evaluation.metrics],
         "optimum": known(experiment).optimum.value if experiment.problem.model.optimum else None,

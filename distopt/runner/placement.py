@@ -12,7 +12,6 @@ from distopt.runner.resources import Resources
 from distopt.system import gpus, process
 from distopt.training import building
 from distopt.training.pipeline.factories import once
-from distopt.training.plan.module_device import select_framework
 from distopt.training.spec.resolve import count_needed_devices
 
 Configs = Sequence[Mapping[str, Any]]
@@ -39,7 +38,7 @@ def find_framework(configs: Configs) -> gpus.Framework | None:
 
 
 def _build_for_framework(config: Mapping[str, Any]) -> gpus.Framework | None:
-    return select_framework(config, building.model_of(located(config)))
+    return building.model_of(located(config)).backend.select_framework(config)
 
 
 def list_gpus(configs: Configs) -> tuple[gpus.Framework | None, list[gpus.Gpu]]:

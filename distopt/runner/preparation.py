@@ -23,7 +23,6 @@ from distopt.training.checks.fidelity import require_faithful
 from distopt.training.checks.output_range import hides_probabilities
 from distopt.training.checks.runnable import require_runnable
 from distopt.training.checks.warnings import warnings_of
-from distopt.training.plan import module_device
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.loaded_weights import refresh_model
 from distopt.training.worker import devices
@@ -75,15 +74,14 @@ def _build_first(config: Config, resources: ExitStack) -> Experiment:
     """Build the experiment that loads the data and the model."""
     require_readable(config)
     experiment = building.build(config)
-    if experiment.problem.model.eager:
+    if experiment.problem.model.backend.observed:
         resources.enter_context(gpus.keep_jax_on_cpu())
-        resources.callback(module_device.release)
+        resources.callback(experiment.problem.model.backend.release)
     if refresh_model(experiment.config, experiment.problem.dataset):
         experiment = building.build(config, experiment.problem.dataset)
     require_same_inputs(experiment)
-    converted = experiment.problem.model.converted
-    if converted and experiment.spec.execution.devices.is_sharded:
-        resources.callback(converted.move_frozen, None)  # the next run may have other devices
+    if experiment.spec.execution.devices.is_sharded:
+        resources.callback(experiment.problem.model.backend.move_frozen, None)  # the next run may have other devices
     return _mend_outputs(experiment)
 
 
@@ -94,13 +92,13 @@ def _mend_outputs(experiment: Experiment) -> Experiment:
         if experiment.spec.is_stored or not hides_probabilities(experiment):
             return experiment
     config = changed(experiment.config, {PROBABILITIES: True})
-    return building.build(config, problem.dataset, problem.weights, problem.model.converted)
+    return building.build(config, problem.dataset, problem.weights, problem.model.backend.portable)
 
 
 def _build_sibling(config: Config, first: Experiment) -> Experiment:
     """Build an experiment with the data of the first, and with its weights unless the seed draws them."""
     config = changed(config, {PROBABILITIES: flat(first.config)[PROBABILITIES]})
-    shares_weights = first.config["init_from"] and not first.problem.model.converted
+    shares_weights = first.config["init_from"] and not first.problem.model.backend.portable
     return building.build(config, first.problem.dataset, first.problem.weights if shares_weights else None)
 
 
@@ -118,10 +116,9 @@ def check(experiments: Sequence[Experiment]) -> list[list[str]]:
     for experiment in experiments:
         require_faithful(experiment)
     if not is_virtual(first.config):
-        module_device.check_for_workers(first.config, model)
+        model.backend.check_for_workers(first.config)
     run_warnings = [warnings_of(experiment) + launcher.check(experiment) for experiment in experiments]
     disk_warnings = disk.check(first)
     with model.choose_backend():
         model_warnings = probes.warnings(first)  # last, as it computes
-    gpu_warnings = module_device.warn_of_idle_gpu(first.config, model)
-    return [model_warnings + contract_warnings + warnings + disk_warnings + gpu_warnings for warnings in run_warnings]
+    return [model_warnings + contract_warnings + warnings + disk_warnings for warnings in run_warnings]

@@ -29,7 +29,6 @@ from distopt.system.signals import CallersInterrupt, Interrupt
 from distopt.training.checks import probes
 from distopt.training.evaluation.evaluation_budget import describe_bounds
 from distopt.training.pipeline import debugging
-from distopt.training.plan import module_device
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.layout import describe_muon
 from distopt.training.spec.resolve import resolve_devices
@@ -126,7 +125,7 @@ def _check_runs(built: Sequence[BuiltRun], console: Console, said: set[str]) -> 
     first = built[0].experiment
     with debugging.muted(first.spec.recipe):
         warnings_by_run = check([experiment for experiment, _ in built])
-    device_warnings = module_device.place(first.config, first.problem.model) if is_virtual(first.config) else []
+    device_warnings = first.problem.model.backend.place(first.config) if is_virtual(first.config) else []
     _show_inferences(first, console, said)
     clock = load_launcher(first.config).CLOCK
     runs = []

@@ -26,7 +26,7 @@ from distopt.system.files.reads import installed
 NUMERICAL = ("distopt", "jax", "jaxlib", "flax", "optax", "numpy")  # a new version may change the last bits
 #: parts of the package that start runs, watch them or read their results, and compute nothing that is recorded
 READERS = {"analysis", "commands", "conf", "config", "metrics", "report", "runner", "search", "testing", "trained"}
-READERS |= {"__main__.py", "choices.py", "cli.py", "provenance.py", "results.py"}
+READERS |= {"advice", "__main__.py", "choices.py", "cli.py", "provenance.py", "results.py"}
 MOST = 1000  # sources of another package that are read
 
 

@@ -34,6 +34,7 @@ BUILDS = {JAX: "distopt[cuda13]", TORCH: "its CUDA build"}
 PLUGINS = ("jax_cuda12_plugin", "jax_cuda13_plugin")
 
 _withheld: str | None = None  # JAX's platforms before `withhold`, empty for all; None: nothing is withheld
+_other_device: str | None = None  # the kind of the device on which another framework computes for this process
 _are_given_away = False  # whether trial processes have this machine's GPUs, which may be PyTorch's alone
 
 
@@ -114,6 +115,17 @@ def give_away() -> None:
 def are_left_to_others() -> bool:
     """Return whether this machine has GPUs for training, and this process stays off them."""
     return _are_given_away or (_withheld is not None and bool(list_visible()))
+
+
+def note_other_device(kind: str | None) -> None:
+    """Note the device on which this process's model computes in place of JAX's; None: there is none."""
+    global _other_device
+    _other_device = kind
+
+
+def read_other_device() -> str | None:
+    """Return what `note_other_device` was given."""
+    return _other_device
 
 
 def _has_started() -> bool:

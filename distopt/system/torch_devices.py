@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from importlib.abc import MetaPathFinder
 from importlib.machinery import ModuleSpec
+from pkgutil import resolve_name
 from types import ModuleType
 from typing import Any
 
@@ -34,8 +35,7 @@ def keep_on_cpu() -> Iterator[None]:
 
 def _redirect(block: ExitStack) -> None:
     if sys.modules["torch"] is not None and not describe_outdated_torch():  # None forbids its import
-        from distopt.system.torch_redirection import redirect_to_cpu
-
+        redirect_to_cpu = resolve_name("distopt.pytorch.redirection:redirect_to_cpu")
         block.enter_context(redirect_to_cpu())
 
 

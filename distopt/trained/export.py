@@ -3,6 +3,7 @@
 import json
 import os
 from pathlib import Path
+from pkgutil import resolve_name
 
 import numpy as np
 from safetensors import safe_open
@@ -10,10 +11,10 @@ from safetensors.numpy import save
 
 from distopt.errors import ResultsError
 from distopt.system.files.atomic import write_atomically
-from distopt.trained import pretrained, usage
+from distopt.trained import folders
 from distopt.trained.gpt2 import export_gpt2
+from distopt.trained.metadata import USAGE, describe_export
 from distopt.trained.saved import Saved
-from distopt.trained.state_dict import collect_state_dict
 from distopt.training.pipeline.statistics import STATE
 from distopt.training.plan.weights import of_state, restore_infinities
 from distopt.trees import named
@@ -50,20 +51,21 @@ def export(
     if gpt2:
         return export_gpt2(saved, arrays, path)
     if run.info.get("converted"):
-        arrays = collect_state_dict(saved, arrays)
+        arrays = resolve_name("distopt.pytorch.state_dict:collect_state_dict")(saved, arrays)
     if run.config["model"]["name"] == "hf":
-        return pretrained.export(saved, arrays, path, adapter=adapter)
+        folder: Path = resolve_name("distopt.pytorch.hf.export_run:export")(saved, arrays, path, adapter=adapter)
+        return folder
     return _written(saved, arrays, path)
 
 
 def usage_of(path: Path) -> str | None:
     """Return the lines of Python with which an export predicts from raw samples, if it has them."""
     if path.is_dir():
-        metadata: dict[str, str] = json.loads((path / pretrained.METADATA).read_bytes())
+        metadata: dict[str, str] = json.loads((path / folders.METADATA).read_bytes())
     else:
         with safe_open(path, "numpy") as file:
             metadata = file.metadata()
-    return metadata.get(usage.USAGE)
+    return metadata.get(USAGE)
 
 
 def _written(saved: Saved, arrays: dict[str, np.ndarray], path: str | Path | None) -> Path:
@@ -73,7 +75,7 @@ def _written(saved: Saved, arrays: dict[str, np.ndarray], path: str | Path | Non
         target /= FILE
     if target.suffix != Path(FILE).suffix:  # nor can it then replace a run's own files
         raise ResultsError(f"{target}: is no folder, and a file needs the suffix .safetensors")
-    metadata = usage.metadata(saved)
+    metadata = describe_export(saved)
     target.parent.mkdir(parents=True, exist_ok=True)
     write_atomically(target, save({name: np.asarray(a, order="C") for name, a in arrays.items()}, metadata))
     return target

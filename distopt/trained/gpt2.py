@@ -12,7 +12,8 @@ from distopt.models.gpt import NORM_EPSILON
 from distopt.models.pipeline import STACK
 from distopt.records import BYTES
 from distopt.runs.results import Run
-from distopt.trained import pretrained, usage
+from distopt.trained import folders
+from distopt.trained.metadata import describe_export
 from distopt.trained.saved import Saved
 
 #: GPT-2's modules of a layer, and their weights here. Its `Conv1D` stores (inputs, outputs), as Flax does.
@@ -30,13 +31,13 @@ HEAD = "Dense_0/kernel"  # unless it is tied to the embedding
 def export_gpt2(saved: Saved, params: Mapping[str, np.ndarray], path: str | Path | None) -> Path:
     """Write a run's GPT with these parameters, and return the folder."""
     settings = saved.run.config["model"]
-    target = pretrained.choose_folder(saved, path, adapter=False)
-    with pretrained.filling(target) as folder:
+    target = folders.choose_folder(saved, path, adapter=False)
+    with folders.filling(target) as folder:
         save_file(make_state_dict(params, settings["layers"]), folder / "model.safetensors", {"format": "pt"})
         for name, content in make_tokenizer(len(params["positions"])).items() if has_tokenizer(saved.run) else ():
             (folder / name).write_text(content, encoding="utf-8")
         (folder / "config.json").write_text(json.dumps(make_config(params, settings), indent=2))
-        (folder / pretrained.METADATA).write_text(json.dumps(usage.metadata(saved), indent=2))
+        (folder / folders.METADATA).write_text(json.dumps(describe_export(saved), indent=2))
     return target
 
 

@@ -8,8 +8,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from distopt.search.advice import throughput
-from distopt.search.advice.question import ask
+from distopt.advice.search import throughput
+from distopt.advice.search.question import ask
 from distopt.training.building import outline
 
 PARAMETERS, PAYLOAD = 30_800_000, 117 / 125

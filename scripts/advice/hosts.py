@@ -11,12 +11,12 @@ from typing import Any
 
 import numpy as np
 
+from distopt.advice.search import crossover
+from distopt.advice.search.measure import final_seeds, measure
+from distopt.advice.search.plan import plan
+from distopt.advice.search.question import ask
 from distopt.runner.display import Terminal
 from distopt.runs import results
-from distopt.search.advice import crossover
-from distopt.search.advice.measure import final_seeds, measure
-from distopt.search.advice.plan import plan
-from distopt.search.advice.question import ask
 from scripts.tools.network import Network
 from scripts.tools.processes import EXECUTABLE, Launched
 

@@ -7,13 +7,13 @@ from typing import Any
 
 import numpy as np
 
-from distopt.analysis.advice import select_methods
+from distopt.advice.result import select_methods
+from distopt.advice.search import answer, ladder
+from distopt.advice.search.measure import count_updates, final_seeds, measure
+from distopt.advice.search.plan import plan
+from distopt.advice.search.question import ask
 from distopt.runner.display import Terminal
 from distopt.runs import results
-from distopt.search.advice import answer, ladder
-from distopt.search.advice.measure import count_updates, final_seeds, measure
-from distopt.search.advice.plan import plan
-from distopt.search.advice.question import ask
 from scripts.bench.networks.hosts import HOSTS, Links, start_hosts
 from scripts.tools.network import Network
 from scripts.tools.processes import Launched

@@ -9,13 +9,13 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from distopt.advice.report.page import write_advice
+from distopt.advice.search import answer
+from distopt.advice.search.measure import measure
+from distopt.advice.search.plan import plan
+from distopt.advice.search.question import ask
 from distopt.report.labels import Names
-from distopt.report.page.advice import write_advice
 from distopt.runner.display import Terminal
-from distopt.search.advice import answer
-from distopt.search.advice.measure import measure
-from distopt.search.advice.plan import plan
-from distopt.search.advice.question import ask
 from distopt.search.tune import tune
 from scripts.advice.runs import rerun
 

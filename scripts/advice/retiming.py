@@ -6,10 +6,10 @@ from typing import Any
 
 import numpy as np
 
+from distopt.advice.search.plan import plan
+from distopt.advice.search.question import ask
+from distopt.advice.search.timing import Timing
 from distopt.config import compose, validate
-from distopt.search.advice.plan import plan
-from distopt.search.advice.question import ask
-from distopt.search.advice.timing import Timing
 from scripts.advice.runs import rerun
 
 PROBLEM = "workers=8 model.hidden=[32] dataset.partition=dirichlet dataset.alpha=0.5 steps=3000 metric=loss target=0.3"

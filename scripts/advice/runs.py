@@ -4,10 +4,10 @@ from collections.abc import Sequence
 
 from rich.console import Console
 
+from distopt.advice.search import ladder
+from distopt.advice.search.plan import Plan
 from distopt.analysis.goal import Score
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
-from distopt.search.advice import ladder
-from distopt.search.advice.plan import Plan
 from distopt.search.tuning.contenders import Contender
 from distopt.search.tuning.search import Search, Task
 

@@ -62,7 +62,7 @@ def windows(experiment: Any) -> Callable[[], None]:
 def _theirs(name: str, experiment: Any) -> Callable[[], None]:
     import torch
 
-    from distopt.models.hf import loading
+    from distopt.pytorch.hf import loading
     from distopt.system.files import hub
     from scripts.bench import torch_models
 

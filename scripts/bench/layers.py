@@ -72,9 +72,8 @@ def prepare_sides(title: str) -> tuple[Callable[[], object], Callable[[], object
     import jax
     import torch
 
-    from distopt.adapters import aten
-    from distopt.adapters.pytorch import export
-    from distopt.adapters.pytorch.modules import Wrapped, held, to_numpy
+    from distopt.pytorch import aten, export
+    from distopt.pytorch.modules import Wrapped, held, to_numpy
     from distopt.training.plan.kernels import rewritten
     from distopt.training.plan.program_cache import without_copies
 

@@ -10,8 +10,8 @@ from functools import partial
 from pathlib import Path
 
 from distopt import cli
-from distopt.search.benchmark.definition import read_benchmark
-from distopt.search.benchmark.request import read_request
+from distopt.advice.benchmark.definition import read_benchmark
+from distopt.advice.benchmark.request import read_request
 from distopt.system import process
 from distopt.system.files.atomic import write_atomically
 from scripts.benchmark import challenge, finalists, page, placebos

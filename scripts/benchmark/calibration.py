@@ -6,11 +6,11 @@ from itertools import permutations
 import numpy as np
 import pandas as pd
 
-from distopt.analysis.benchmark import verdict
-from distopt.analysis.benchmark.searches import Searched
-from distopt.analysis.benchmark.verdict import Grid
+from distopt.advice.benchmark_analysis import verdict
+from distopt.advice.benchmark_analysis.searches import Searched
+from distopt.advice.benchmark_analysis.verdict import Grid
+from distopt.advice.gains import FASTER, Gain
 from distopt.analysis.names import ONE_WORKER_LABEL
-from distopt.metrics.gains import FASTER, Gain
 
 NEW = "new method"
 

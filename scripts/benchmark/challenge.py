@@ -9,25 +9,25 @@ from typing import Any, NamedTuple
 import numpy as np
 from rich.console import Console
 
-from distopt.analysis.benchmark import speedups
-from distopt.analysis.benchmark.searches import ONE_WORKER, Attempt, Searched
-from distopt.analysis.benchmark.standings import rank_ratios
+from distopt.advice.benchmark import conditions, protocol, schedule
+from distopt.advice.benchmark.conditions import Condition
+from distopt.advice.benchmark.definition import Benchmark
+from distopt.advice.benchmark.protocol import Entry
+from distopt.advice.benchmark.request import Request
+from distopt.advice.benchmark.stored import locate_search, write_search
+from distopt.advice.benchmark_analysis import speedups
+from distopt.advice.benchmark_analysis.searches import ONE_WORKER, Attempt, Searched
+from distopt.advice.benchmark_analysis.standings import rank_ratios
+from distopt.advice.search import ladder
+from distopt.advice.search.baseline import LABEL
+from distopt.advice.search.ladder import Rung
+from distopt.advice.search.timing import Timing
 from distopt.analysis.goal import DEADLINE
 from distopt.analysis.tuning.tuned import SEARCHES
 from distopt.config import validate
 from distopt.runner.display import Terminal
 from distopt.runner.executor.interface import Executor
 from distopt.schema.overrides import Overrides
-from distopt.search.advice import ladder
-from distopt.search.advice.baseline import LABEL
-from distopt.search.advice.ladder import Rung
-from distopt.search.advice.timing import Timing
-from distopt.search.benchmark import conditions, protocol, schedule
-from distopt.search.benchmark.conditions import Condition
-from distopt.search.benchmark.definition import Benchmark
-from distopt.search.benchmark.protocol import Entry
-from distopt.search.benchmark.request import Request
-from distopt.search.benchmark.stored import locate_search, write_search
 from distopt.search.tuning.search import Search, Task
 from distopt.search.tuning.starts import WINDOW
 from scripts.benchmark.records import Row, store_rows

@@ -6,19 +6,19 @@ from typing import Any
 import numpy as np
 from rich.console import Console
 
-from distopt.analysis.benchmark import speedups
-from distopt.analysis.benchmark.searches import RETIMED, Searched
+from distopt.advice.benchmark import conditions, protocol, schedule
+from distopt.advice.benchmark.conditions import Condition
+from distopt.advice.benchmark.protocol import Entry
+from distopt.advice.benchmark.request import Request
+from distopt.advice.benchmark.stored import read_search
+from distopt.advice.benchmark_analysis import speedups
+from distopt.advice.benchmark_analysis.searches import RETIMED, Searched
+from distopt.advice.search.baseline import LABEL
+from distopt.advice.search.measure import FRESH
 from distopt.analysis.tuning.tuned import SEARCHES
 from distopt.runner.display import Terminal
 from distopt.runner.executor.interface import Executor
 from distopt.schema.overrides import Overrides
-from distopt.search.advice.baseline import LABEL
-from distopt.search.advice.measure import FRESH
-from distopt.search.benchmark import conditions, protocol, schedule
-from distopt.search.benchmark.conditions import Condition
-from distopt.search.benchmark.protocol import Entry
-from distopt.search.benchmark.request import Request
-from distopt.search.benchmark.stored import read_search
 
 CONDITIONS = (Condition("stragglers", 0.1), Condition("homogeneous", 30.0))
 FINALISTS = 2  # the fastest re-timed rows under each condition, beside `APPROXIMATE`

@@ -7,9 +7,9 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 
-from distopt.report.answer.caveats import list_caveats, list_details
-from distopt.report.answer.wording import join_names
-from distopt.report.benchmark import (
+from distopt.advice.benchmark import answer, schedule
+from distopt.advice.benchmark.request import Request
+from distopt.advice.report.benchmark import (
     collect_findings,
     describe_leaders,
     describe_legend,
@@ -19,14 +19,14 @@ from distopt.report.benchmark import (
     name_method,
     read_names,
 )
-from distopt.report.figures.benchmark import draw_speedups
+from distopt.advice.report.benchmark_figure import draw_speedups
+from distopt.advice.report.benchmark_page import list_panels
+from distopt.report.answer.caveats import list_caveats, list_details
+from distopt.report.answer.wording import join_names
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.options import current, using
 from distopt.report.labels import Names
-from distopt.report.page.benchmark import list_panels
 from distopt.report.table import render
-from distopt.search.benchmark import answer, schedule
-from distopt.search.benchmark.request import Request
 from scripts.benchmark import calibration
 from scripts.benchmark.challenge import locate_outcome
 from scripts.benchmark.placebos import TOLERANCE

@@ -8,12 +8,12 @@ import math
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from distopt.analysis.benchmark import verdict
+from distopt.advice.benchmark import schedule
+from distopt.advice.benchmark.request import Request
+from distopt.advice.benchmark_analysis import verdict
 from distopt.config.request import parse_request
 from distopt.runner.display import Terminal
 from distopt.schema.overrides import Overrides
-from distopt.search.benchmark import schedule
-from distopt.search.benchmark.request import Request
 
 RULES, COPY = Path(__file__).with_name("placebo_rules.py"), Path(__file__).with_name("local_sgd.py")
 TOLERANCE = 1.25  # the factor by which a placebo may differ from its baseline

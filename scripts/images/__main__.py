@@ -3,8 +3,8 @@
 import argparse
 from pathlib import Path
 
+from distopt.advice.benchmark.request import read_request
 from distopt.report.figures.style import styled
-from distopt.search.benchmark.request import read_request
 from scripts import batch_statistics, failures
 from scripts.benchmark import page
 from scripts.images import diagrams

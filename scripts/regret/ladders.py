@@ -17,11 +17,11 @@ import jax
 import numpy as np
 import pandas as pd
 
+from distopt.advice.benchmark import protocol
+from distopt.advice.benchmark.definition import Benchmark, read_benchmark
+from distopt.advice.search.ladder import Bounds, Ladder, Rung
 from distopt.analysis.goal import DEADLINE, Score
 from distopt.schema.overrides import Overrides
-from distopt.search.advice.ladder import Bounds, Ladder, Rung
-from distopt.search.benchmark import protocol
-from distopt.search.benchmark.definition import Benchmark, read_benchmark
 from distopt.search.tuning.scoring import Task
 from distopt.search.tuning.special import simplifications
 from distopt.system import process

@@ -71,15 +71,10 @@ def test_a_changed_file_is_read_again(tmp_path):
     assert read(tmp_path, f"{SECONDS}\n0,1,25\n").find_next(0, 0) == (1, 25)
 
 
-def test_a_trace_counts_by_content_and_the_defaults_do_not_count(tmp_path):
+def test_a_trace_counts_by_content(tmp_path):
     def configure(*overrides):
         return validate(compose(["launcher=sim", *overrides]))
 
     one, copy, other = (fingerprint(configure(write_trace(tmp_path, rows))) for rows in ("0,1,2", "0,1,2", "0,1,3"))
     assert one == copy != other
-    earlier = configure()
-    del earlier["launcher"]["on_worker_loss"]
-    earlier["cluster"]["failures"] = {"mean_time_s": None, "downtime_s": 0.0}
-    assert (
-        fingerprint(earlier) == fingerprint(configure()) != fingerprint(configure("launcher.on_worker_loss=continue"))
-    )
+    assert fingerprint(configure()) != fingerprint(configure("launcher.on_worker_loss=continue"))

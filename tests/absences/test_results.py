@@ -7,12 +7,12 @@ import pandas as pd
 import pytest
 
 import distopt
+from distopt.advice.search.timing import Timing
 from distopt.cli import main
 from distopt.errors import ConfigError
 from distopt.metrics.efficiency import useful_share
 from distopt.report import ends
 from distopt.report.figures import timeline
-from distopt.search.advice.timing import Timing
 from tests.absences.tools import CONTINUE, build_task, list_overrides, write_trace
 
 STEADY = "optimizer=diloco cluster.step.law=deterministic cluster.step.seconds=0.1 stop.updates=10"

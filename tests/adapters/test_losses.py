@@ -13,9 +13,9 @@ from flax import nnx
 import distopt
 from distopt.adapters import binding, reductions
 from distopt.config import compose, validate
-from distopt.datasets.objects.collation import fields_of
 from distopt.errors import ConfigError
 from distopt.models import arguments
+from distopt.readers.objects.collation import fields_of
 from distopt.schema.overrides import Overrides
 from distopt.search.tune import build_workloads
 from distopt.tasks.accumulation import value_and_grad

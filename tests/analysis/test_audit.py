@@ -216,7 +216,7 @@ def test_the_findings_of_an_old_tuning_keep_their_words_and_their_effect(tmp_pat
     del stored["labels"]  # as up to 0.11
     (tmp_path / records.NAME).write_text(json.dumps({"tunings": [stored | {"findings": old}]}))
     (record,) = records.read(tmp_path)
-    assert list(map(tuple, record.findings)) == upgrade_findings(old)
+    assert [finding[:3] for finding in record.findings] == upgrade_findings(old)
     findings = record.standings.findings
     assert len(findings) == len(old)
     assert [finding.kind for finding in findings if finding.kind not in KINDS] == ["shift"]

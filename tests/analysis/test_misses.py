@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from distopt.analysis.benchmark.verdict import compute_logarithms
+from distopt.advice.benchmark_analysis.verdict import compute_logarithms
 from distopt.analysis.comparison.compare import compare_runs
 from distopt.analysis.comparison.sources import gather
 from distopt.analysis.evidence import Times

@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from distopt.analysis.benchmark.speedups import Choice, _name_standings
+from distopt.advice.benchmark_analysis.speedups import Choice, _name_standings
 from distopt.analysis.evidence import Times
 from distopt.analysis.tuning.contest import rank_searches
 from distopt.analysis.tuning.pools import rank_pooled

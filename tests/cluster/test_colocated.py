@@ -6,13 +6,13 @@ import numpy as np
 import pytest
 
 import distopt
+from distopt.advice.search.timing import Timing
 from distopt.cli import main
 from distopt.cluster import Cluster, Collective, Law, Link, Workload, predict, schedule
 from distopt.cluster.links import WorkerLinks
 from distopt.cluster.ports import NEVER, ColocatedPorts
 from distopt.config import compose, validate
 from distopt.rules.synchrony import ASYNCHRONOUS, BARRIER
-from distopt.search.advice.timing import Timing
 from distopt.training.building import outline
 
 LATENCY_S, SIZE, RATE = 1e-3, 1_200_000, 1e8

@@ -12,10 +12,10 @@ import pandas as pd
 import pytest
 
 import distopt
+from distopt.advice.benchmark import conditions
 from distopt.cli import COMMANDS
 from distopt.config import compose, fingerprint, validate
 from distopt.runs.results import load_all
-from distopt.search.benchmark import conditions
 from tests.launchers.ray.replays import run_here
 
 METHOD = """\

@@ -8,8 +8,8 @@ import pandas as pd
 import pytest
 
 import distopt
-from distopt.datasets.objects import scan
 from distopt.errors import ResultsError
+from distopt.readers.objects import scan
 from distopt.system.files import digest
 from tests.compat.snapshots import date_back
 

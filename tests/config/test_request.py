@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 import yaml
 
+from distopt.advice.search.plan import plan
+from distopt.advice.search.question import ask
 from distopt.cli import main
 from distopt.config import combine, compose, from_plain, python, validate
 from distopt.config.request import find_unused, parse_request, select_applicable
 from distopt.errors import ConfigError
 from distopt.schema.overrides import Overrides
-from distopt.search.advice.plan import plan
-from distopt.search.advice.question import ask
 from distopt.search.tune import build_workloads, plan_study
 from distopt.settings import flat
 from distopt.training import building

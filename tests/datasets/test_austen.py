@@ -12,7 +12,7 @@ from distopt import datasets
 from distopt.datasets.builtin import austen, sources
 from distopt.errors import DataError
 from tests.datasets.novels import NOVELS, record, written
-from tests.datasets.tables import load
+from tests.readers.tables import load
 
 DEBIAN = Path("/usr/lib/R/site-library/janeaustenr/data")
 SETTINGS = {"context": 8, "validation_fraction": 0.25}

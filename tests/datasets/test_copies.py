@@ -11,17 +11,17 @@ import pytest
 
 import distopt
 from distopt.config import compose, located, validate
-from distopt.datasets import npz
 from distopt.datasets.copies import localize_samples
 from distopt.datasets.dataset import leaves, whole
 from distopt.datasets.settings import LOADERS
-from distopt.datasets.tabular import conversion
 from distopt.errors import DataError
 from distopt.launchers.ray import actors
+from distopt.readers import npz
+from distopt.readers.tabular import conversion
 from distopt.schema.choices import packaged
 from distopt.training.plan.loading import loaded
-from tests.datasets.images import pictured
-from tests.datasets.token_files import write_shards
+from tests.readers.images import pictured
+from tests.readers.token_files import write_shards
 
 TEXT = "A worker reads what the driver has read. " * 60
 FILES = [

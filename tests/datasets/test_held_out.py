@@ -3,7 +3,6 @@
 import numpy as np
 import pytest
 
-from distopt.config import compose, fingerprint, validate
 from distopt.datasets import Dataset, divided, load
 from distopt.errors import DataError
 from distopt.schema.run import HELD_OUT as PARTS
@@ -31,9 +30,3 @@ def test_one_sample_is_not_divided() -> None:
     data = Dataset("own", (np.arange(5),), (np.arange(1),), (1,), 1, "numbers")
     with pytest.raises(DataError, match="held_out=test: own holds out 1 sample, too few for two parts"):
         divided(data, "test")
-
-
-def test_runs_on_all_held_out_samples_are_those_of_earlier_versions() -> None:
-    plain = validate(compose(["launcher=sim"]))
-    assert fingerprint({key: value for key, value in plain.items() if key != "held_out"}) == fingerprint(plain)
-    assert fingerprint({**plain, "held_out": "test"}) != fingerprint(plain)

@@ -7,9 +7,9 @@ import numpy as np
 import pytest
 
 from distopt import datasets
-from distopt.datasets import npz
 from distopt.datasets.mapped import Mapped, Rows, chunks, select
 from distopt.errors import DataError
+from distopt.readers import npz
 
 X = np.arange(60, dtype=np.float32).reshape(20, 3)
 

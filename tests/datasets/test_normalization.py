@@ -10,7 +10,7 @@ from distopt.datasets.dataset import classified
 from distopt.datasets.encoding import Source
 from distopt.datasets.transforms.scaling import ChannelNormalizer
 from distopt.errors import ConfigError, DataError
-from distopt.trained.inputs import dense
+from distopt.readers.samples.inputs import dense
 from tests.datasets.stages import transform
 
 IMAGES = np.random.default_rng(0).random((30, 4, 4, 3), np.float32) * np.float32([1, 0.5, 0.1])

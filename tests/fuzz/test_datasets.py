@@ -16,11 +16,11 @@ from hypothesis import strategies as st
 
 from distopt import datasets
 from distopt.datasets.builtin import austen, cifar10
-from distopt.datasets.tabular import columns
+from distopt.readers.tabular import columns
 from tests.datasets import novels
 from tests.datasets.idx_files import contents
-from tests.datasets.token_files import llm_c
 from tests.fuzz.damage import damaged, read_or_refuse
+from tests.readers.token_files import llm_c
 
 FRAME = pd.DataFrame({"a": np.arange(12.0), "b": np.arange(12) % 5, "text": "x", "label": ["owl", "cat"] * 6})
 ARRAYS = {"train_x": np.arange(24, dtype=np.float32).reshape(12, 2), "train_y": np.arange(12) % 2}

@@ -8,8 +8,8 @@ import jax.numpy as jnp
 import numpy as np
 import pytest
 
-from distopt.adapters import aten
 from distopt.models.gpt import gpt
+from distopt.pytorch import aten
 from distopt.tasks import precision
 from distopt.tasks.accumulation import value_and_grad
 from tests.gpu.a100 import compile_for_gpu, make_mesh

@@ -20,8 +20,8 @@ from distopt.training.worker.batches import Itinerary
 from distopt.training.worker.restart import Remains, ServerView, plan_restarts, restart
 from distopt.training.worker.worker import Resident, Worker
 from distopt.trees import tree_bytes
-from tests.datasets.token_files import write_shards
 from tests.gpu.a100 import compile_for_gpu, count_bytes, make_mesh, predict_memory
+from tests.readers.token_files import write_shards
 
 
 def compile_worker(experiment):

@@ -9,9 +9,9 @@ import distopt
 from distopt.config import compose, validate
 from distopt.errors import ConfigError, is_lack_of_memory
 from distopt.launchers import footprint, sim
+from distopt.launchers.memory import count_device_bytes
 from distopt.launchers.ray import launch
 from distopt.launchers.ray.hosts.calls import StartupWaiter
-from distopt.launchers.ray.memory import count_device_bytes
 from distopt.training.building import build
 from distopt.training.checks import capacity
 from distopt.training.plan.flops import step_bytes

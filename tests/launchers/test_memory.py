@@ -11,6 +11,7 @@ import pytest
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.launchers import footprint, sim
+from distopt.launchers.ray import footprint as ray_footprint
 from distopt.launchers.ray import object_store
 from distopt.launchers.ray.memory import memory
 from distopt.launchers.ray.modes.gossip.peers import MessageBuffers
@@ -128,9 +129,11 @@ def test_activations_grow_with_the_batch_and_shrink_with_micro_batches() -> None
 
 def test_each_process_adds_its_runtime_to_the_arrays() -> None:
     alone, saving = (experiment("launcher.workers_per_actor=1", *more) for more in ((), ("checkpoint.every=5",)))
-    beside = footprint.DRIVER + footprint.RAY + SIZE + object_store.LEAST_BYTES
-    assert footprint.on_ray(alone, None, 10).node == memory(alone).node + 7 * footprint.ACTOR + 6 * 10 + beside
-    assert footprint.on_ray(saving, None, 0).node == memory(saving).node + 8 * footprint.ACTOR + beside + 5 * SIZE
+    beside = ray_footprint.DRIVER + ray_footprint.RAY + SIZE + object_store.LEAST_BYTES
+    assert ray_footprint.on_ray(alone, None, 10).node == memory(alone).node + 7 * ray_footprint.ACTOR + 6 * 10 + beside
+    assert (
+        ray_footprint.on_ray(saving, None, 0).node == memory(saving).node + 8 * ray_footprint.ACTOR + beside + 5 * SIZE
+    )
 
 
 @pytest.mark.slow
@@ -168,7 +171,7 @@ def test_the_state_of_all_clients_counts_once_unless_checkpoints_copy_it() -> No
 def test_the_object_store_is_what_is_predicted_and_grows_with_neither_workers_nor_checkpoints() -> None:
     config = validate(compose("optimizer=diloco local=adamw workers=8 checkpoint.every=1"))
     large = outline(config, parameters=10**9)
-    assert object_store.choose_store_bytes(large) == footprint.on_ray(large, None, 0).parts["node"]["store"] < 2**28
+    assert object_store.choose_store_bytes(large) == ray_footprint.on_ray(large, None, 0).parts["node"]["store"] < 2**28
 
 
 @pytest.mark.parametrize(
@@ -189,12 +192,12 @@ def test_the_object_store_is_one_that_ray_accepts(monkeypatch, tmp_path, free, s
 def test_all_reduce_counts_the_sum_and_the_coordinators_copies(optimizer, worker, coordinator) -> None:
     """A worker has two centers, two moments, its commit, the sum and any outer momentum."""
     run = experiment(f"optimizer={optimizer}", "local=adamw", "launcher.exchange=allreduce", "checkpoint.every=1")
-    totals = footprint.on_ray(run, None, 0).totals
-    assert [(totals[who] - footprint.ACTOR) // SIZE for who in ("worker", "server")] == [worker, coordinator]
+    totals = ray_footprint.on_ray(run, None, 0).totals
+    assert [(totals[who] - ray_footprint.ACTOR) // SIZE for who in ("worker", "server")] == [worker, coordinator]
 
 
 @pytest.mark.slow
 def test_a_workers_peak_counts_its_slots_and_the_state_that_it_resumes_with() -> None:
     run = experiment("optimizer=diloco", "local=adam", "checkpoint.every=1")
-    parts = footprint.on_ray(run, run.problem.dataset, 0).parts
+    parts = ray_footprint.on_ray(run, run.problem.dataset, 0).parts
     assert (parts["worker"]["shared"] - parts["driver"]["shared"]) // SIZE == 3 + 2

@@ -16,7 +16,7 @@ def cache(tmp_path_factory):
 @pytest.fixture(autouse=True)
 def no_progress(monkeypatch):
     """Keep what a conversion prints independent of the machine's speed."""
-    monkeypatch.setattr("distopt.adapters.pytorch.progress.FIRST_SECONDS", 3600)
+    monkeypatch.setattr("distopt.pytorch.progress.FIRST_SECONDS", 3600)
 
 
 @pytest.fixture(autouse=True)

@@ -2,12 +2,12 @@
 
 import json
 
-from distopt.adapters.aten.evaluation import Point, Program
-from distopt.adapters.pytorch import eager, export
-from distopt.adapters.pytorch.batch_sizes import LARGEST
-from distopt.adapters.pytorch.conversion import convert_module
-from distopt.adapters.pytorch.modules import Wrapped, held, to_numpy
-from distopt.tasks.torch_modules import DataSignature
+from distopt.pytorch import eager, export
+from distopt.pytorch.aten.evaluation import Point, Program
+from distopt.pytorch.batch_sizes import LARGEST
+from distopt.pytorch.conversion import convert_module
+from distopt.pytorch.modules import Wrapped, held, to_numpy
+from distopt.pytorch.records import DataSignature
 
 
 def convert(make, shape, classes, kind, strict=True):

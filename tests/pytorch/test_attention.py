@@ -8,12 +8,11 @@ from jax.flatten_util import ravel_pytree
 from torch import nn
 from torch.nn.functional import scaled_dot_product_attention as attend
 
-from distopt.adapters import aten
-from distopt.adapters.aten.attention import MASK, OPERATOR
-from distopt.adapters.pytorch import export
-from distopt.adapters.pytorch.modules import Wrapped
 from distopt.config import compose, validate
-from distopt.models.hf import loading
+from distopt.pytorch import aten, export
+from distopt.pytorch.aten.attention import MASK, OPERATOR
+from distopt.pytorch.hf import loading
+from distopt.pytorch.modules import Wrapped
 from distopt.training.building import build
 from tests.gpu.pretend import lower_window, pretend_gpu
 from tests.pytorch import tiny

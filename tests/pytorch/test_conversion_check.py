@@ -10,11 +10,10 @@ import torch
 from torch import nn
 
 import distopt
-from distopt.adapters import aten
-from distopt.adapters.pytorch import export, side_effects
-from distopt.adapters.pytorch.modules import Wrapped
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
+from distopt.pytorch import aten, export, side_effects
+from distopt.pytorch.modules import Wrapped
 from distopt.training.building import build
 from distopt.training.checks.warnings import warnings_of
 from tests.pytorch.conversions import convert
@@ -222,9 +221,9 @@ def test_a_difference_means_eager_execution_or_else_must_be_accepted(tmp_path, m
     monkeypatch.setattr(sys, "meta_path", [*sys.meta_path])
     words = ["model=ghost.py", "launcher=sim", "workers=1"]
     task = build(validate(compose(words))).problem.model
-    assert task.eager
+    assert task.backend.observed
     assert "a batch of 17 samples unlike smaller ones (line 9 of ghost.py). So it runs eagerly" in task.warnings[0]
-    assert not build(validate(compose([*words, "micro_batch_size=16"]))).problem.model.eager
+    assert not build(validate(compose([*words, "micro_batch_size=16"]))).problem.model.backend.observed
     words.append("adapter.execution=converted")
     with pytest.raises(ConfigError, match=r"a batch of 17 samples .*line 9 of ghost.py.* conversion_check=warn"):
         distopt.run(words)

@@ -8,7 +8,7 @@ import threading
 import pytest
 import torch
 
-from distopt.adapters.pytorch import progress
+from distopt.pytorch import progress
 from scripts.tools.processes import LIMIT_S
 from tests.pytorch.conversions import convert
 

@@ -20,20 +20,22 @@ from torch.overrides import TorchFunctionMode
 from torch.utils.data import DataLoader
 
 import distopt
-from distopt.adapters.aten.evaluation import Result
-from distopt.adapters.pytorch import device_check, devices, executor, variables
-from distopt.adapters.pytorch.modules import Wrapped
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
 from distopt.launchers.ray import launch
 from distopt.launchers.ray.hosts.layout import layout
+from distopt.pytorch import device_check, devices, executor, variables
+from distopt.pytorch import placement as module_device
+from distopt.pytorch import redirection as torch_redirection
+from distopt.pytorch.aten.evaluation import Result
+from distopt.pytorch.converted import Inputs, Placement
+from distopt.pytorch.modules import Wrapped
+from distopt.pytorch.redirection import DeviceRedirection
 from distopt.runner import placement
 from distopt.runner.resources import Resources
-from distopt.system import gpu_query, gpus, process, randomness, torch_redirection
-from distopt.system.torch_redirection import DeviceRedirection
-from distopt.tasks.converted import Inputs, Placement
+from distopt.system import gpu_query, gpus, process, randomness
+from distopt.system.gpus import read_other_device
 from distopt.training.building import build
-from distopt.training.plan import module_device
 from tests.pytorch.eager import split_weights
 from tests.stand_in_gpus import StandIns
 
@@ -122,7 +124,7 @@ def test_it_trains_resumes_and_exports_as_on_the_cpu(tmp_path, on_cpu):
     assert run.info["resumed"]
     assert run.info["device"] == "lazy"
     assert "lazy" in SEEN
-    assert module_device.describe_placed() is None
+    assert read_other_device() is None
     assert_same_model(run, on_cpu)
 
 
@@ -156,7 +158,7 @@ class Transfers(TorchFunctionMode):
 @pytest.mark.slow
 def test_a_step_copies_each_parameter_and_gradient_once_and_no_frozen_weight():
     experiment = build_experiment("lazy")
-    converted = experiment.problem.model.converted
+    converted = experiment.problem.model.backend.portable
     module = converted.load(converted.frozen, 1, Placement("lazy"))
     inputs = Inputs(*split_weights(experiment), (np.arange(8),), np.zeros(2, np.uint32))
     with Transfers() as transfers:
@@ -175,7 +177,7 @@ def test_a_program_that_was_compiled_before_has_both_passes_on_the_device_in_the
     experiment = build_experiment("lazy", "model.fault=autocast matmul_precision=high")
     task, arguments = experiment.problem.model, (*split_weights(experiment), (np.arange(8),), jax.random.key(0))
     compute_gradient = jax.jit(jax.grad(task.loss, has_aux=True)).lower(*arguments).compile()
-    module_device.place(experiment.config, task)
+    task.backend.place(experiment.config)
     SEEN.clear()
     jax.block_until_ready(compute_gradient(*arguments))
     module_device.release()
@@ -216,8 +218,8 @@ def test_a_named_device_that_is_broken_is_refused(monkeypatch, more, cause):
     if not more:
         lose_writes(monkeypatch)
     with pytest.raises(ConfigError, match=f"adapter.device=lazy: .*{cause}.*; set adapter.device=cpu"):
-        module_device.place(experiment.config, experiment.problem.model)
-    assert module_device.describe_placed() is None
+        experiment.problem.model.backend.place(experiment.config)
+    assert read_other_device() is None
 
 
 @pytest.mark.parametrize(
@@ -226,8 +228,8 @@ def test_a_named_device_that_is_broken_is_refused(monkeypatch, more, cause):
 )
 def test_another_difference_only_warns(fault, difference):
     experiment = build_experiment("lazy", f"model.fault={fault}")
-    (warning,) = module_device.place(experiment.config, experiment.problem.model)
-    assert module_device.describe_placed() == "lazy"
+    (warning,) = experiment.problem.model.backend.place(experiment.config)
+    assert read_other_device() == "lazy"
     module_device.release()
     assert difference in warning
 
@@ -287,7 +289,7 @@ def test_running_statistics_are_checked_too():
     experiment = build(
         validate(compose(f"launcher=sim model={model}:Attending dataset={model}:points adapter.device=lazy"))
     )
-    (warning,) = module_device.place(experiment.config, experiment.problem.model)
+    (warning,) = experiment.problem.model.backend.place(experiment.config)
     module_device.release()
     assert "buffers for norm.running_" in warning
 
@@ -322,10 +324,10 @@ def test_a_device_that_is_not_there_is_refused_before_anything_is_written(tmp_pa
 def test_a_converted_module_beside_a_gpu_of_pytorch_says_how_to_use_it(monkeypatch):
     overrides = "launcher=sim model=tests.pytorch.dynamic:Plain dataset=tests.pytorch.dynamic:points"
     experiment = build(validate(compose(overrides)))
-    assert module_device.warn_of_idle_gpu(experiment.config, experiment.problem.model) == []
+    assert module_device.warn_of_idle_gpu(experiment.config) == []
     monkeypatch.setattr(module_device, "_has_cuda", lambda: True)
-    assert "set adapter.device=cuda" in module_device.warn_of_idle_gpu(experiment.config, experiment.problem.model)[0]
-    assert build(validate(compose(f"{overrides} adapter.device=cuda"))).problem.model.eager
+    assert "set adapter.device=cuda" in module_device.warn_of_idle_gpu(experiment.config)[0]
+    assert build(validate(compose(f"{overrides} adapter.device=cuda"))).problem.model.backend.observed
 
 
 @pytest.mark.slow
@@ -335,7 +337,9 @@ def test_the_generator_of_a_device_follows_the_seed_and_is_left_as_it_was(monkey
     library.manual_seed = lambda seed: seeds.append(generator.manual_seed(seed).initial_seed())
     monkeypatch.setattr(torch, "lazy", library, raising=False)
     experiment, before = build_experiment("lazy"), generator.get_state()
-    module = experiment.problem.model.converted.load(experiment.problem.model.converted.frozen, 1, Placement("lazy"))
+    module = experiment.problem.model.backend.portable.load(
+        experiment.problem.model.backend.portable.frozen, 1, Placement("lazy")
+    )
     for seed in (1, 2, 1):
         module.forward("train", Inputs(*split_weights(experiment), (np.arange(8),), np.array([0, seed], np.uint32)))
     assert seeds[-3] == seeds[-1] != seeds[-2]

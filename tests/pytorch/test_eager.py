@@ -13,8 +13,8 @@ from torch.utils.data import default_collate
 import distopt
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
+from distopt.pytorch.converted import Inputs
 from distopt.system import randomness
-from distopt.tasks.converted import Inputs
 from distopt.training.building import build
 from distopt.training.checks import probes
 from distopt.training.evaluation import whole_split
@@ -93,7 +93,7 @@ def test_one_warning_names_the_line():
     line = dynamic.Routed.forward.__code__.co_firstlineno + 5
     assert f"(line {line} of dynamic.py)" in warning
     assert "steps are slower" in warning
-    assert not build_experiment("Plain").problem.model.eager
+    assert not build_experiment("Plain").problem.model.backend.observed
 
 
 def test_running_statistics_are_those_of_the_batch_without_dropout():
@@ -108,7 +108,7 @@ def test_running_statistics_are_those_of_the_batch_without_dropout():
 def test_a_fused_layer_shows_its_products():
     projections, attention, head = 3 * (2 * 6 + 2 * 2 + 2 * 4 + 4 * 2), 2 * 3 * 3 * 2, 6 * 3
     flops = 2 * (projections + attention + head)
-    module = build_experiment("Attending", EAGER).problem.model.eager
+    module = build_experiment("Attending", EAGER).problem.model.backend.observed
     assert (module.eval_flops, module.train_flops) == (flops, 3 * flops)
 
 
@@ -118,7 +118,7 @@ def make_inputs(experiment, seed, size=8):
 
 
 def load_executor(experiment, threads=1):
-    converted = experiment.problem.model.converted
+    converted = experiment.problem.model.backend.portable
     return converted.load(converted.frozen, threads)
 
 

@@ -10,12 +10,12 @@ from safetensors.torch import load_file, save_file
 
 import distopt
 from distopt import cli
-from distopt.adapters.pytorch import export
 from distopt.analysis.comparison.grouping import group
 from distopt.config import compose, validate
 from distopt.errors import ConfigError, DistoptError
 from distopt.launchers.ray import startup
 from distopt.launchers.ray.actors import list_packages
+from distopt.pytorch import export
 from distopt.rules.layout import NO_LAYOUT
 from distopt.schema.choices import descriptions
 from distopt.training.building import build
@@ -135,7 +135,7 @@ def test_a_worker_builds_the_module_with_the_drivers_frozen_weights(tmp_path):
     save_file(weights, file := tmp_path / "start.safetensors")
     first = build_experiment("Routed", f"init_from={file}")
     file.unlink()
-    received = pickle.loads(pickle.dumps(first.problem.model.converted))
+    received = pickle.loads(pickle.dumps(first.problem.model.backend.portable))
     worker = build(first.config, first.problem.dataset, first.problem.weights, received)
     flights = [
         Replica(each).compute_window(Replica(each).start(), Itinerary(each, 0).next()) for each in (first, worker)

@@ -244,5 +244,5 @@ def test_a_pretrained_model_from_the_hub_has_pytorchs_loss(tmp_path):
     assert run.info["parameters"] == 147_456
     task = models.build(run.config["model"], (64,), 50257, "tokens")
     blocks = ((np.arange(130) * 7919 + 13) % 49000).reshape(2, 65)
-    value = task.jit(lambda task, params: task.loss(params, {}, (blocks,), None)[0])(task.converted.initial(0))
+    value = task.jit(lambda task, params: task.loss(params, {}, (blocks,), None)[0])(task.backend.portable.initial(0))
     assert float(value) == pytest.approx(13.127967, rel=1e-4)

@@ -10,8 +10,8 @@ import transformers
 import distopt
 from distopt.errors import ConfigError
 from distopt.trained.export import usage_of
-from tests.datasets.images import pictured, read
 from tests.pytorch import tiny
+from tests.readers.images import pictured, read
 
 pytestmark = pytest.mark.slow
 

@@ -5,8 +5,8 @@ import torch
 import transformers
 from safetensors.torch import save_file
 
-from distopt.models.hf import export_check, exporting, loading
-from distopt.models.hf.layout import WEIGHTS
+from distopt.pytorch.hf import export_check, exporting, loading
+from distopt.pytorch.hf.layout import WEIGHTS
 from distopt.schema.choices import packaged
 from tests.pytorch import tiny
 

@@ -10,7 +10,7 @@ from huggingface_hub import constants
 
 from distopt.errors import ConfigError
 from distopt.launchers.ray.hosts import versions
-from distopt.runner.executor.cluster import list_converters
+from distopt.launchers.ray.trials.cluster import list_converters
 from distopt.system.files import hub
 
 

@@ -8,7 +8,7 @@ import psutil
 import pytest
 
 from distopt.errors import ConfigError
-from distopt.models.hf import job_process, jobs
+from distopt.pytorch.hf import job_process, jobs
 
 #: notes the process of each job, and ends it on request
 LIBRARY = """
@@ -23,10 +23,10 @@ def main(given):
     if "code" in arguments:
         os._exit(arguments["code"])
 
-for name in ("distopt", "distopt.models", "distopt.models.hf"):  # packages without their imports of JAX
+for name in ("distopt", "distopt.models", "distopt.pytorch.hf"):  # packages without their imports of JAX
     sys.modules[name] = types.ModuleType(name)
     sys.modules[name].__path__ = [os.path.join(ROOT, *name.split("."))]
-sys.modules["distopt.models.hf"].library = types.SimpleNamespace(main=main)
+sys.modules["distopt.pytorch.hf"].library = types.SimpleNamespace(main=main)
 """
 
 

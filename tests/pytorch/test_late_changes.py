@@ -10,8 +10,6 @@ from safetensors.numpy import load_file
 
 import distopt
 from distopt import cli
-from distopt.adapters.pytorch import side_effects
-from distopt.adapters.pytorch.modules import Wrapped
 from distopt.config import compose, validate
 from distopt.datasets.sampler import Sampler
 from distopt.errors import ConfigError
@@ -19,12 +17,14 @@ from distopt.migrations.checkpoints import UPGRADED
 from distopt.optimizers.parts.carried import Held, carrying
 from distopt.optimizers.parts.written import apply_carried_writes
 from distopt.optimizers.synchronous import synchronous
+from distopt.pytorch import side_effects
+from distopt.pytorch.converted import Inputs
+from distopt.pytorch.modules import Wrapped
 from distopt.rules import Commits, Statistic
 from distopt.rules.unused import USED_ZERO, OptionalParams, skip_unused
 from distopt.runs import checkpoints
 from distopt.settings import changed
 from distopt.system.late_changes import LateChangeError
-from distopt.tasks.converted import Inputs
 from distopt.training.building import build
 from distopt.training.pipeline.trial import trial_commit
 from distopt.trees import repeated
@@ -43,7 +43,7 @@ def build_late(model, more="", room=()):
 
 def take_steps(experiment, count, size=8):
     """Return the state after some forward passes in training mode."""
-    converted, (params, state) = experiment.problem.model.converted, split_weights(experiment)
+    converted, (params, state) = experiment.problem.model.backend.portable, split_weights(experiment)
     executor = converted.load(converted.frozen, 1)
     for step in range(count):
         inputs = Inputs(params, state, experiment.problem.dataset.train[0][:size], np.array([0, step], np.uint32))
@@ -109,7 +109,7 @@ def test_a_count_outside_the_module_prevents_a_conversion(where, told):
 @pytest.mark.parametrize("launcher", ["sim", threads("ray")])
 def test_workers_unfreeze_at_their_own_steps_and_the_run_replays(launcher, tmp_path, capsys):
     more = f"launcher={launcher} optimizer=averaging optimizer.window=6 workers=2 evaluate.points=1 local=adamw"
-    initial = build_late("Unfreezing").problem.model.converted.frozen["0.weight"]
+    initial = build_late("Unfreezing").problem.model.backend.portable.frozen["0.weight"]
     before, after = (distopt.run(list_overrides("Unfreezing", f"{more} steps={n}"), output=tmp_path) for n in (18, 24))
     assert "0.weight" not in before.params
     assert (after.status, len(after.info["resumed"]), after.commits["steps"].sum()) == ("done", 1, 48)

@@ -7,10 +7,10 @@ from safetensors.torch import load_file
 from torch.nn import functional
 
 import distopt
-from distopt.adapters import lightning
 from distopt.config import compose, validate
 from distopt.datasets.sampler import Sampler
 from distopt.errors import ConfigError
+from distopt.pytorch import lightning
 from distopt.system import randomness
 from distopt.training.building import build
 from tests.pytorch import dynamic

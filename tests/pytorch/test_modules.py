@@ -193,7 +193,7 @@ def test_init_from_brings_frozen_weights_which_no_run_stores(models, tmp_path):
 
 @pytest.mark.slow
 def test_frozen_weights_are_shared_with_the_device():
-    converted = built("model=nets.py:Net", "model.frozen=true").problem.model.converted
+    converted = built("model=nets.py:Net", "model.frozen=true").problem.model.backend.portable
     host, device = converted.frozen["conv.weight"], converted.on_device["conv.weight"]
     assert jax.default_backend() != "cpu" or device.unsafe_buffer_pointer() == host.ctypes.data
 

@@ -9,9 +9,8 @@ from scipy import stats
 from torch import nn
 from torch.nn import functional as f
 
-from distopt.adapters import aten
-from distopt.adapters.pytorch import export
-from distopt.adapters.pytorch.modules import Wrapped
+from distopt.pytorch import aten, export
+from distopt.pytorch.modules import Wrapped
 from tests.pytorch.conversions import results
 
 

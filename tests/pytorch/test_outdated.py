@@ -16,7 +16,7 @@ def outdated(monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(torch, "__version__", "2.9.1+cu128")
     monkeypatch.delattr(torch.overrides, "redispatch_function")
-    monkeypatch.delitem(sys.modules, "distopt.system.torch_redirection", raising=False)
+    monkeypatch.delitem(sys.modules, "distopt.pytorch.redirection", raising=False)
 
 
 def test_the_bound_is_that_of_the_extra():

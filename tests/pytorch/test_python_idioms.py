@@ -18,11 +18,11 @@ from torch.utils.data import default_collate
 
 import distopt
 from distopt import datasets
-from distopt.adapters.graphs import graph_task
-from distopt.adapters.pytorch import compute_checksums
-from distopt.adapters.pytorch.aliases import Aliases
 from distopt.config import compose, validate
 from distopt.errors import ConfigError
+from distopt.pytorch.aliases import Aliases
+from distopt.pytorch.graphs import graph_task
+from distopt.pytorch.inspection import compute_checksums
 from distopt.tasks.fields import Structure
 from distopt.training.building import build
 from distopt.training.pipeline import statistics

@@ -6,10 +6,10 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from distopt.datasets.language.chat import Chat
 from distopt.datasets.transforms.tokenizer import Tokenizer
 from distopt.errors import DataError
-from distopt.trained.text_inputs import prompts
+from distopt.readers.language.chat import Chat
+from distopt.readers.samples.text_inputs import prompts
 from tests.pytorch import tiny
 from tests.pytorch.chats import PROMPT, TURNS, loaded, said, shown, written
 

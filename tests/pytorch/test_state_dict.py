@@ -14,7 +14,7 @@ from tests.pytorch import tiny
 
 pytestmark = pytest.mark.slow
 
-EXPORT = "distopt.adapters.pytorch.export.exported"
+EXPORT = "distopt.pytorch.export.exported"
 SMALL = ["launcher=sim", "optimizer=sequential", "optimizer.window=2", "steps=2", "evaluate.points=1", "seed=1"]
 
 
@@ -88,15 +88,15 @@ def test_a_hugging_face_model_needs_no_conversion_unless_its_frozen_weights_may_
     overrides = [*SMALL, "dataset=text", "dataset.file=mine.txt", "dataset.context=16", "local.learning_rate=0.01"]
     overrides += ["model=hf", f"model.id={pretrained.parent}", "model.freeze=['*.h.*']", "adapter.execution=eager"]
     run = distopt.run(overrides)
-    exported = export_without("distopt.models.hf.converted", run, monkeypatch) / "model.safetensors"
+    exported = export_without("distopt.pytorch.hf.converted", run, monkeypatch) / "model.safetensors"
     np.testing.assert_equal(load_file(exported), load_file(pretrained) | run.params)
 
     continued = distopt.run([*overrides, f"init_from={exported}"])
     with pytest.raises(RepeatedError):
-        export_without("distopt.models.hf.converted", continued, monkeypatch)
+        export_without("distopt.pytorch.hf.converted", continued, monkeypatch)
     save_file({name: array + 1 for name, array in load_file(pretrained).items()}, pretrained)
     with pytest.raises(RepeatedError):
-        export_without("distopt.models.hf.converted", run, monkeypatch)
+        export_without("distopt.pytorch.hf.converted", run, monkeypatch)
 
 
 def test_init_from_reads_the_state_dict_of_a_wrapped_module():

@@ -14,7 +14,7 @@ from distopt.config import compose, validate
 from distopt.datasets import mapped
 from distopt.datasets.transforms.tokenizer import Tokenizer
 from distopt.errors import ConfigError, DataError
-from distopt.models.hf import describing
+from distopt.pytorch.hf import describing
 from distopt.records import PADDING
 from distopt.training.plan import loading
 from tests.pytorch import tiny

@@ -70,8 +70,8 @@ def test_a_run_records_the_warning(monkeypatch, capsys, function, overrides, con
     [
         ("training.plan.flops._measure_products", f"run {BOOTH}", "no rate of matrix products"),
         ("report.ends.summary", f"run {BOOTH}", "no summary"),
-        ("report.figures.plots.save", f"run {BOOTH}", "no figures"),
-        ("report.figures.plots.save", f"run -m {BOOTH} seed=0,1 processes=1", "no figures"),
+        ("report.figures.run_plots.save", f"run {BOOTH}", "no figures"),
+        ("report.figures.run_plots.save", f"run -m {BOOTH} seed=0,1 processes=1", "no figures"),
         ("analysis.comparison.compare.compare_runs", f"run -m {BOOTH} seed=0,1 processes=1", "no comparison"),
         ("commands.compare.save_tables", f"run -m {BOOTH} seed=0,1 processes=1", "the table is not saved"),
         ("report.figures.plots.save", f"{TUNE} processes=1", "no figures"),

@@ -2,6 +2,7 @@
 
 import itertools
 import signal
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -45,7 +46,7 @@ def launcher(end: BaseException | Outcome) -> SimpleNamespace:
 def test_every_end_is_recorded(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, end: BaseException | Outcome, status: str, reason: str | None
 ) -> None:
-    monkeypatch.setattr("distopt.launchers.sim", launcher(end))
+    monkeypatch.setitem(sys.modules, "distopt.launchers.sim", launcher(end))
     run = runner.run(compose(["launcher=sim", f"output={tmp_path}"]), signals=True)
     assert (run.status, run.info["reason"], len(run.commits)) == (status, reason, 9)
     assert "take care" in run.info["warnings"]
@@ -53,7 +54,7 @@ def test_every_end_is_recorded(
 
 
 def test_an_error_of_ours_leaves_a_folder_that_can_be_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("distopt.launchers.sim", launcher(ZeroDivisionError("a mistake")))
+    monkeypatch.setitem(sys.modules, "distopt.launchers.sim", launcher(ZeroDivisionError("a mistake")))
     with pytest.raises(ZeroDivisionError):
         runner.run(compose(["launcher=sim", f"output={tmp_path}", "name=broken"]))
     assert results.load(tmp_path / "broken").status == "interrupted"  # its lock is released
@@ -103,7 +104,7 @@ def test_the_first_signal_asks_and_only_a_later_ctrl_c_aborts(
 def test_what_the_machine_lacks_is_a_reason_and_no_traceback(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception, told: str
 ) -> None:
-    monkeypatch.setattr("distopt.launchers.sim", launcher(error))
+    monkeypatch.setitem(sys.modules, "distopt.launchers.sim", launcher(error))
     run = runner.run(compose(["launcher=sim", "epochs=1", f"output={tmp_path}"]))
     assert (run.status, len(run.commits)) == ("failed", 9)
     assert run.info["reason"].startswith(told)

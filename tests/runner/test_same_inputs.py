@@ -13,8 +13,8 @@ import pytest
 import distopt
 from distopt.cli import main
 from distopt.config import compose, validate
-from distopt.datasets.objects import scan
 from distopt.errors import DistoptError
+from distopt.readers.objects import scan
 from distopt.runs import checkpoints
 from distopt.system.files import bundle
 from distopt.training.plan.loading import loaded

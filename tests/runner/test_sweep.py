@@ -120,7 +120,7 @@ def test_few_runs_that_share_programs_train_in_equal_numbers(tmp_path: Path, mon
         sizes.append(len(jobs))
         return Made([Stop(Cause.FAILURE, "not made")] * len(jobs))
 
-    monkeypatch.setattr("distopt.runner.sweep.attempt", attempt)
+    monkeypatch.setattr("distopt.runner.dispatch.attempt", attempt)
     words = [f"optimizer.window={window} seed={seed}" for window, seeds in ((2, 4), (3, 2)) for seed in range(seeds)]
     Sweep().run([(each, compose([*SMALL, f"output={tmp_path}", *each.split()])) for each in words])
     assert sizes == [2, 2, 2]

@@ -5,9 +5,9 @@ from random import Random
 
 import pytest
 
+from distopt.advice.benchmark.definition import read_benchmark
 from distopt.config import validate
 from distopt.schema.overrides import Overrides
-from distopt.search.benchmark.definition import read_benchmark
 from distopt.search.tuning.contenders import build_contenders
 from scripts.tools import challenge
 from scripts.tools.challenge import DIMENSIONS, Defender, Timed, Trial

@@ -5,7 +5,7 @@ import numpy as np
 import pytest
 from scipy import special
 
-from distopt.adapters import aten
+from distopt.pytorch import aten
 from distopt.tasks import fusion, tokens
 from tests.gpu.pretend import pretend_gpu
 

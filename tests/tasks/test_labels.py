@@ -15,7 +15,7 @@ from distopt import models
 from distopt.errors import ConfigError, DataError
 from distopt.tasks import labels
 from distopt.training.evaluation.evaluator import Evaluator
-from tests.datasets.tables import load, save
+from tests.readers.tables import load, save
 from tests.small import experiment
 
 RNG = np.random.default_rng(0)

@@ -14,8 +14,8 @@ from distopt import models
 from distopt.datasets.dataset import Dataset, Samples
 from distopt.tasks import ranking
 from distopt.training.evaluation.evaluator import Evaluator
-from tests.datasets.tables import load
 from tests.launchers.records import center
+from tests.readers.tables import load
 from tests.small import experiment
 
 RNG = np.random.default_rng(0)

@@ -2,8 +2,8 @@
 
 import pytest
 
+from distopt.pytorch import records as records
 from distopt.rules.layout import Parameter
-from distopt.tasks import torch_modules as records
 
 SHARED = {
     "data": records.DataSignature((8, 3), 2, "classes", "int64"),

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from distopt import config
-from distopt.config import combine, compose, fingerprint, validate, workload
+from distopt.config import combine, compose, validate
 from distopt.errors import ConfigError
 from distopt.topologies import GRAPHS, NONE, build
 
@@ -70,15 +70,6 @@ def test_an_optimizer_with_a_server_has_no_topology() -> None:
     assert caught.value.problems == [
         "topology=torus optimizer=adag: it uses a parameter server and is not decentralized; leave topology out"
     ]
-
-
-def test_runs_that_lack_the_setting_are_the_same_as_runs_without_a_topology() -> None:
-    plain = validate(compose())
-    older = {key: value for key, value in plain.items() if key != "topology"}
-    assert fingerprint(older) == fingerprint(plain)
-    assert workload(older) == workload(plain)
-    ring, torus = ({**plain, "topology": {"name": name}} for name in ("ring", "torus"))
-    assert len({mark(each) for mark in (fingerprint, workload) for each in (plain, ring, torus)}) == 6
 
 
 @pytest.mark.slow

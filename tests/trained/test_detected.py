@@ -4,7 +4,7 @@ import pytest
 
 import distopt
 from distopt.cli import main
-from distopt.datasets.tabular import dialect
+from distopt.readers.tabular import dialect
 
 pytestmark = pytest.mark.slow
 

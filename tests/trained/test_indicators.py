@@ -11,7 +11,7 @@ from distopt import config, datasets
 from distopt.cli import main
 from distopt.datasets.encoding import FILE
 from distopt.datasets.settings import LOADERS
-from distopt.datasets.transforms.columns import ColumnEncoder
+from distopt.readers.transforms.columns import ColumnEncoder
 from distopt.runs import checkpoints
 from distopt.training.plan import preprocessing
 from distopt.training.plan.loading import loaded
@@ -56,10 +56,10 @@ WRITERS = {
 
 
 @pytest.mark.parametrize("is_large", [False, True])
-@pytest.mark.parametrize("reader", [name for name, module in LOADERS.items() if module == "tables"])
+@pytest.mark.parametrize("reader", [name for name, module in LOADERS.items() if module == "distopt.readers.tables"])
 def test_indicators_stay_0_and_1(reader, is_large, tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    monkeypatch.setattr("distopt.datasets.tabular.conversion.is_large", lambda file: is_large)
+    monkeypatch.setattr("distopt.readers.tabular.conversion.is_large", lambda file: is_large)
     monkeypatch.setattr("distopt.datasets.mapped.STEP", 1000)  # several chunks
     table = make_table()
     path = tmp_path / f"homes.{reader}"

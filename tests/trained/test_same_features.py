@@ -19,9 +19,10 @@ from distopt.config import compose, validate
 from distopt.datasets.cells import GAPS
 from distopt.datasets.encoding import Source
 from distopt.datasets.held_out import stratified
-from distopt.datasets.transforms.pictures import ImageDecoder
-from distopt.trained import image_inputs, inputs, usage
+from distopt.readers.samples import image_inputs, inputs
+from distopt.readers.transforms.pictures import ImageDecoder
 from distopt.trained.export import usage_of
+from distopt.trained.metadata import USAGE, describe_export
 from distopt.training.plan import loading, preprocessing
 
 NUMBERS = {"12.5": 12.5, " 7 ": 7, "+3": 3, ".5": 0.5, "1e3": 1000, "−4.5": -4.5, "１２": 12, "TRUE": 1, "false": 0}
@@ -61,7 +62,7 @@ def export(data, path):
     """Write the metadata of a model that was trained on some data."""
     run = SimpleNamespace(config={"model": {"name": "mlp"}}, info={"detected": data.detected}, folder=path)
     saved = SimpleNamespace(run=run, encoding=data.encoding, shape=data.shape, kind=data.kind, sparse=False)
-    save_file({}, path, metadata := usage.metadata(saved))
+    save_file({}, path, metadata := describe_export(saved))
     return metadata
 
 
@@ -73,7 +74,7 @@ def run_exported_lines(metadata, x):
         "p": json.loads(metadata[preprocessing.METADATA]),
         "model": lambda x: x.reshape(len(x), -1)[:, :1],
     }
-    exec(metadata[usage.USAGE], names)
+    exec(metadata[USAGE], names)
     return names["x"]
 
 
@@ -104,7 +105,7 @@ def test_all_four_agree_on_every_spelling(dialect, standardize, tmp_path):
     np.testing.assert_array_equal(inherited.train[0], features[:30])
     np.testing.assert_array_equal(inherited.validation[0], features)
 
-    printed_call = re.search(r"pd\.read_csv\(.*\)", metadata[usage.USAGE])[0]
+    printed_call = re.search(r"pd\.read_csv\(.*\)", metadata[USAGE])[0]
     assert_same_features(data, metadata, eval(printed_call), features)
     as_written = table.set_axis([*data.encoding.columns, "label"], axis=1)
     for rows in (as_written, as_written.astype("string"), as_written.astype("category"), as_written.iloc[:, ::-1]):
@@ -177,7 +178,7 @@ def test_a_later_file_inherits_what_it_does_not_prove(thousands, on_disk):
         inherited = datasets.load(settings | {"file": file}, source=source, on_disk=on_disk)
         np.testing.assert_array_equal([inherited.train[0][:], inherited.validation[0][:]], [expected] * 2)
 
-    printed_call = re.search(r"pd\.read_csv\(.*\)", metadata[usage.USAGE])[0]
+    printed_call = re.search(r"pd\.read_csv\(.*\)", metadata[USAGE])[0]
     for row in range(6):
         rows = eval(printed_call, {"pd": pd, "file": save_table(table[row : row + 1], "one.csv")})
         assert_same_features(data, metadata, rows, expected[row : row + 1])
@@ -220,7 +221,7 @@ def test_a_table_that_is_not_cleaned_passes_on_its_decimal_sign():
     settings = {"name": "csv", "clean": False, "file": file, "validation_file": file}
     metadata, source = export_source(data := datasets.load(settings | {"decimal": ","}))
     np.testing.assert_array_equal(datasets.load(settings, source=source).train[0], data.train[0])
-    rows = eval(re.search(r"pd\.read_csv\(.*\)", metadata[usage.USAGE])[0])
+    rows = eval(re.search(r"pd\.read_csv\(.*\)", metadata[USAGE])[0])
     assert_same_features(data, metadata, rows, data.train[0])
 
 

@@ -5,7 +5,7 @@ import pytest
 from scipy import sparse
 
 from distopt.errors import DataError
-from distopt.trained.inputs import pairs
+from distopt.readers.samples.inputs import pairs
 
 ROWS = np.array([[0, 2.5, 0, -1], [0, 0, 0, 0], [4, 0, 0, 0]])
 

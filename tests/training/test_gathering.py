@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 
 import distopt
-from distopt.datasets import npz
+from distopt.readers import npz
 from distopt.runs.results import Run
 from distopt.training.worker import gathering
 from distopt.training.worker.batches import Itinerary

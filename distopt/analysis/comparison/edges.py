@@ -21,9 +21,11 @@ def find_edges(standings: Standings, configurations: Sequence[Configuration]) ->
         values = settings(best.runs[0])
         grid = [settings(each.runs[0]) for each in configurations if each.contender == best.contender]
         keys = filter(is_method_setting, values) if place.is_leader else place.entry.selection.keys
-        edges = [f"{key}={values[key]}" for key in keys if key in values and _is_on_edge(key, values[key], grid)]
+        edges = [key for key in keys if key in values and _is_on_edge(key, values[key], grid)]
         if edges and place.estimate.can_lead:
-            yield Finding("edge", place.name, EDGE.format(", ".join(edges)))
+            yield Finding(
+                "edge", place.name, EDGE.format(", ".join(f"{key}={values[key]}" for key in edges)), tuple(edges)
+            )
 
 
 def _is_on_edge(key: str, value: str, grid: Sequence[Mapping[str, str]]) -> bool:

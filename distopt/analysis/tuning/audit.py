@@ -31,6 +31,7 @@ def audit_trials(searches: Sequence[Tuned], goal: Goal, min_rounds: Mapping[str,
     if goal.target is not None and goal.axis == TIME and not goal.equal:
         findings.append(UNEQUAL_TIME)
     for label, own in grouped.items():
+        findings += _find_edges(label, own)
         facts = (*_of_search(own, goal, min_rounds[label]), *_special(own, grouped, goal), *_repeats(own, goal))
         findings += [Finding(kind, label, words) for kind, words in facts]
     return findings
@@ -129,9 +130,15 @@ def _edges(own: Sequence[Tuned]) -> str:
     return ", ".join(f"{key}={' or '.join(found)}" for key, found in values.items())
 
 
+def _find_edges(label: str, own: Sequence[Tuned]) -> list[Finding]:
+    """Return a finding if most searches have ended on an edge."""
+    if 2 * sum(bool(search.edges) for search in own) <= len(own):
+        return []
+    keys = dict.fromkeys(key for search in own for key in search.edges)
+    return [Finding("edge", label, EDGE.format(_edges(own)), tuple(keys))]
+
+
 def _of_search(own: Sequence[Tuned], goal: Goal, min_rounds: int) -> Iterator[tuple[str, str]]:
-    if 2 * sum(bool(each.edges) for each in own) > len(own):
-        yield "edge", EDGE.format(_edges(own))
     trials = [trial for each in own for trial in each.trials]
     if 2 * (failed := sum(trial.failed for trial in trials)) > len(trials):
         how = "failed" if goal.target is None else "failed or missed the target"

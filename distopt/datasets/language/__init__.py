@@ -1,1 +1,1 @@
-"""Texts, token files, documents and conversations."""
+"""From streams of tokens to blocks."""

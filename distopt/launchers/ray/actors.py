@@ -24,7 +24,6 @@ from distopt.launchers.ray.worker_actor import EvaluatorService, WorkerService
 from distopt.runs.provenance import cores
 from distopt.system.gpus import build_environment
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.module_device import select_framework
 from distopt.trees import LARGE, tree_bytes
 
 SERVER_CALLS = 1000  # that a server takes at a time at least, so that it suits the next run too
@@ -172,7 +171,7 @@ class ActorPool:
         config = self._experiment.config
         spare_cores = cores() // 2 if self.layout.gpus else 0  # for actors without cores of their own, beside GPUs
         threads = resources.cpus or spare_cores or resources.threads
-        framework = select_framework(config, self._experiment.problem.model)
+        framework = self._experiment.problem.model.backend.select_framework(config)
         environment = build_environment(threads, resources.gpus, resources.devices, framework)
         if precision := self._experiment.spec.execution.devices.matmul_precision:
             environment["JAX_DEFAULT_MATMUL_PRECISION"] = precision
@@ -201,9 +200,9 @@ class ActorPool:
 
 def list_packages(experiment: Experiment) -> tuple[str, ...]:
     """Return the optional packages that workers need, for a model or a teacher that runs eagerly."""
-    names = [experiment.spec.inputs.model.name] if experiment.problem.model.eager else []
+    names = [experiment.spec.inputs.model.name] if experiment.problem.model.backend.observed else []
     teacher = experiment.problem.dataset and experiment.problem.dataset.teacher
-    if teacher and teacher.converted and teacher.converted.is_eager:
+    if teacher and teacher.converted and teacher.converted.needs_code:
         names.append(teacher.config["model"]["name"])
     if "hf" in names:
         return "torch", "transformers", "peft"
@@ -217,7 +216,7 @@ def _store_inputs(experiment: Experiment) -> WorkerSetup:
         spec=experiment.spec,
         dataset=Stored(problem.dataset._replace(encoding=Encoding()) if problem.dataset else None),
         weights=Stored(problem.weights),
-        converted=Stored(problem.model.converted),
+        converted=Stored(problem.model.backend.portable),
         all_workers=experiment.workers,
     )
 
@@ -230,7 +229,7 @@ def _make_reuse_key(experiment: Experiment, layout: Layout) -> Hashable:
     """
     execution = experiment.spec.execution
     has_collectives = experiment.all_reduces or layout.team_size > 1
-    if has_collectives or execution.faults.chaos or experiment.problem.model.converted:
+    if has_collectives or execution.faults.chaos or experiment.problem.model.backend.portable:
         return None
     resources = len(layout.hosted), layout.cpus, layout.gpus, layout.spare
     return resources, execution.actors.placement, experiment.sizes.devices, execution.devices.matmul_precision

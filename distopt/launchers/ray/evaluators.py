@@ -5,9 +5,9 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import cached_property
 
+from distopt.launchers.memory import count_snapshot_bytes
 from distopt.launchers.ray.control.mode import Mode
 from distopt.launchers.ray.hosts.calls import wait_while_alive
-from distopt.launchers.ray.memory import count_snapshot_bytes
 from distopt.launchers.ray.protocol import EvaluatorApi
 from distopt.launchers.ray.transport.link import Lost, start_thread
 

@@ -43,7 +43,7 @@ def _is_left_open(experiment: Experiment) -> bool:
 
 def _can_all_reduce(all_reduced: Experiment) -> bool:
     """Return whether all-reduce is certain to give the server's result, and to suit the model."""
-    if all_reduced.problem.model.eager:  # its commits are on the host
+    if all_reduced.problem.model.backend.observed:  # its commits are on the host
         return False
     if all_reduced.spec.execution.devices.is_sharded:  # its center may not fit on one GPU
         return False

@@ -15,6 +15,7 @@ from typing import NamedTuple
 from distopt import plugins
 from distopt.errors import ConfigError
 from distopt.launchers import reuse
+from distopt.launchers.memory import count_device_bytes
 from distopt.launchers.ray import early_cluster
 from distopt.launchers.ray.actor_memory import check_actors
 from distopt.launchers.ray.driver import Driver
@@ -22,7 +23,7 @@ from distopt.launchers.ray.hosts import local_cluster, nodes, session
 from distopt.launchers.ray.hosts.calls import Stopped
 from distopt.launchers.ray.hosts.idle import Idle
 from distopt.launchers.ray.hosts.layout import layout
-from distopt.launchers.ray.memory import count_device_bytes, memory
+from distopt.launchers.ray.memory import memory
 from distopt.launchers.ray.needs import Needs
 from distopt.launchers.ray.object_store import choose_store_bytes
 from distopt.launchers.ray.startup import start_actors
@@ -35,7 +36,6 @@ from distopt.schema.simulated import list_simulated_settings
 from distopt.system import gpus
 from distopt.training.checks import capacity, support
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.module_device import select_framework
 from distopt.training.worker import devices
 
 CLOCK = "wall"
@@ -71,7 +71,7 @@ def check(experiment: Experiment) -> list[str]:
         return words
     gpu_count = len(_list_gpus(experiment))
     if (
-        gpu_count and not experiment.problem.model.eager
+        gpu_count and not experiment.problem.model.backend.observed
     ):  # workers and their activations are there; the server stays on the host
         capacity.require(experiment, memory(experiment).totals.get("server", 0), steps=0)
         _require_gpu_memory(experiment)
@@ -98,7 +98,7 @@ def _require_room_for_server(experiment: Experiment) -> None:
 
 def _list_gpus(experiment: Experiment) -> tuple[str, ...]:
     """Return the names of the GPUs of this machine on which a run's workers can compute."""
-    framework = select_framework(experiment.config, experiment.problem.model)
+    framework = experiment.problem.model.backend.select_framework(experiment.config)
     wants_gpus = experiment.spec.execution.actors.gpus_per_actor != 0
     return tuple(gpu.name for gpu in gpus.list_visible(framework)) if framework and wants_gpus else ()
 
@@ -115,7 +115,7 @@ def _require_gpu_memory(experiment: Experiment) -> None:
 def _require_sendable(experiment: Experiment) -> None:
     """Raise ConfigError if actors need a notebook's function that cannot be pickled."""
     groups = ["optimizer", "local", *parts.COMMON]
-    if experiment.problem.model.eager or not experiment.problem.model.converted:
+    if experiment.problem.model.backend.observed or not experiment.problem.model.backend.portable:
         groups.append("model")
     for name, each in plugins.bundles({group: experiment.config[group] for group in groups}).items():
         if each.problem:

@@ -17,8 +17,10 @@ def count_store_bytes(experiment: Experiment) -> int:
     """Return `launcher.object_store_bytes`, or room for the samples and for weights that actors cannot draw."""
     problem = experiment.problem
     data = in_memory((problem.dataset.train, problem.dataset.validation)) if problem.dataset else 0
-    weights = tree_bytes(converted.frozen) if (converted := problem.model.converted) else 0
-    if problem.weights or converted or experiment.config["init_from"]:  # a prediction has not read them
+    weights = tree_bytes(problem.model.backend.frozen)
+    if (
+        problem.weights or problem.model.backend.portable or experiment.config["init_from"]
+    ):  # a prediction has not read them
         weights += tree_bytes(problem.model.initial)
     return experiment.spec.execution.actors.object_store_bytes or max(LEAST_BYTES, int(1.5 * data + 1.1 * weights))
 

@@ -17,7 +17,7 @@ from distopt.launchers.ray.transport.link import Actor
 from distopt.records import Checkpoint, Row
 from distopt.rules import Params
 from distopt.runs.stops import Stop
-from distopt.tasks.converted import Converted
+from distopt.tasks.backend import PortableModel
 from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.pipeline.assembly import Source
 from distopt.training.plan.cadence import Cadence
@@ -78,7 +78,7 @@ class WorkerSetup(NamedTuple):
     spec: RunSpec
     dataset: Stored[Dataset | None]
     weights: Stored[Weights | None]
-    converted: Stored[Converted | None]
+    converted: Stored[PortableModel | None]
     all_workers: int  # the number of the run's workers
     workers: Sequence[int] = ()  # that it hosts
     servers: Sequence[Actor] = ()

@@ -48,7 +48,6 @@ from distopt.system import preload
 from distopt.training.evaluation.stopping import StopPolicy
 from distopt.training.plan.cadence import Cadence
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.module_device import select_framework
 from distopt.training.plan.shapes import shapes
 
 RESTART_TRAFFIC = (
@@ -189,7 +188,7 @@ def _plan_layout(ray: ModuleType, experiment: Experiment, waiter: StartupWaiter)
     request = experiment.spec.execution.actors
     available = ray.cluster_resources()
     gpus = available.get("GPU", 0)
-    framework = select_framework(experiment.config, experiment.problem.model)
+    framework = experiment.problem.model.backend.select_framework(experiment.config)
     gpu_problems = lacking_cuda(ray, waiter.resolve, framework) if gpus else None
     most_actors = count_fitting_actors(experiment) if local_cluster.running() else None
     planned = layout(experiment, available.get("CPU", 0), gpus, gpu_problems, most_actors)

@@ -16,8 +16,8 @@ import jax
 import numpy as np
 
 from distopt.datasets.copies import localize_samples
+from distopt.launchers.memory import count_device_bytes
 from distopt.launchers.ray.control.client import Client, ClientParts
-from distopt.launchers.ray.memory import count_device_bytes
 from distopt.launchers.ray.protocol import DeviceReport, EvaluatorApi, ServerApi, Snapshot, WorkerApi, WorkerSetup
 from distopt.launchers.ray.remote import Location, Service, serves
 from distopt.launchers.ray.team.members import Leader, make_team
@@ -30,10 +30,10 @@ from distopt.rules import Params
 from distopt.runs.provenance import peak_memory
 from distopt.system import process
 from distopt.system.files.scratch import NoRoom
+from distopt.system.gpus import read_other_device
 from distopt.training import building
 from distopt.training.checks import capacity
 from distopt.training.evaluation.evaluator import Evaluator
-from distopt.training.plan import module_device
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.flops import product_rate
 from distopt.training.plan.passes import describe_passes
@@ -72,7 +72,7 @@ class EvaluatorService(Service):
         dataset = localize_samples(setup.dataset.fetch())
         experiment = building.build(setup.spec.config, dataset, setup.weights.fetch(), setup.converted.fetch())
         devices.claim(experiment.spec.execution.devices, self._team.size)
-        device_warnings = module_device.place(setup.spec.config, experiment.problem.model)
+        device_warnings = experiment.problem.model.backend.place(setup.spec.config)
         placement = self._team.open_devices(experiment, self._measure_center)
         if setup.workers:
             hosted = len(setup.workers)
@@ -152,7 +152,7 @@ class WorkerService(EvaluatorService):
         await asyncio.shield(asyncio.wrap_future(self._compiling))
         all_started = threading.Barrier(len(self._setup.workers))
         await self._call_in_threads(lambda _: all_started.wait())
-        kind = module_device.describe_placed() or str(jax.local_devices()[0].device_kind)
+        kind = read_other_device() or str(jax.local_devices()[0].device_kind)
         return DeviceReport(kind, self._loading.result().device_warnings)
 
     @serves(WorkerApi.fetch_initial_center)

@@ -11,7 +11,6 @@ from distopt.report.answer.wording import join_clauses, join_names, name_workloa
 from distopt.report.labels import Names
 
 _FINAL_OVERRIDE = re.compile(r"=([^\s)]+|[^']*')$")  # which a full stop would spoil when it is pasted
-_SETTING = re.compile(r"[\w.]+(?==)")
 _KEY = re.compile(r"(?<![\w=./])\w+(?![\w=.])")
 
 
@@ -33,20 +32,21 @@ class Sighting(NamedTuple):
 def list_caveats(workloads: Sequence[Standings], names: Names) -> list[Caveat]:
     """Return the caveats on some workloads, the weightiest first."""
     sightings: dict[str, dict[str, list[Sighting]]] = {kind: {} for kind in KINDS}  # by kind and words
+    settings: dict[str, dict[str, None]] = {kind: {} for kind in KINDS}
     for standings in workloads:
         for finding in standings.findings:
             kind = name_kind(finding)
             words = _use_titles(finding.words, standings, names) if KINDS[kind].names_methods else finding.words
             sighting = Sighting(finding.optimizer, name_workload(standings, names))
             sightings[kind].setdefault(words, []).append(sighting)
+            settings[kind] |= dict.fromkeys(finding.settings)
 
     caveats = []
     for kind, by_words in sightings.items():
         sentences = [_compose(words, seen, len(workloads), names) for words, seen in by_words.items()]
         if len(sentences) > 1 and (summary := KINDS[kind].summary):
             every = [sighting for seen in by_words.values() for sighting in seen]
-            settings = dict.fromkeys(setting for words in by_words for setting in _SETTING.findall(words))
-            summary = summary.format(listed(settings, 4)).removesuffix(" ()")
+            summary = summary.format(listed(settings[kind], 4)).removesuffix(" ()")
             caveats.append(Caveat(kind, _compose(summary, every, len(workloads), names), sentences))
         else:
             caveats += [Caveat(kind, sentence) for sentence in sentences]

@@ -16,7 +16,7 @@ from distopt.metrics.convergence import Curve
 from distopt.records import ACCURACY
 from distopt.report.comparison.compare import choose
 from distopt.report.figures.literal import Figure
-from distopt.report.figures.plots import save
+from distopt.report.figures.saving import save
 from distopt.report.figures.style import PAGE, STYLE, add_legend, color, list_entries
 from distopt.runs.results import Run
 

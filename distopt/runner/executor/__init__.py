@@ -9,7 +9,7 @@ together, so a lost process or node costs no more than that.
 | `shared` | one `Executor` for several workloads |
 | `scheduler` | the queue of tasks, and which process takes which |
 | `local` | processes of this machine |
-| `cluster`, `remote`, `node` | a Ray cluster; the driver's side of one of its actors; the actor's side |
-| `protocol` | the remote calls between these two sides |
-| `inputs`, `outputs` | what is sent to a node, and how its run folders come back |
+| `inputs` | the data and files that another process needs |
+
+`distopt.launchers.ray.trials` has the same for a Ray cluster.
 """

@@ -6,6 +6,7 @@ from concurrent.futures import FIRST_EXCEPTION, Future, ThreadPoolExecutor, wait
 from contextlib import ExitStack, contextmanager
 from contextvars import ContextVar, copy_context
 from functools import lru_cache
+from pkgutil import resolve_name
 from queue import Empty, SimpleQueue
 from typing import Any, Self
 
@@ -65,8 +66,7 @@ class Executor(ExitStack):
             stack.enter_context(reusing(contents))
             data = DriverData(self._turn)
             if self.remote:
-                from distopt.runner.executor.cluster import connected
-
+                connected = resolve_name("distopt.launchers.ray.trials.cluster:connected")
                 cluster = connected(self._resources, self._configs, self._console, data)
                 self._backend = stack.enter_context(cluster)
             elif self._core_plan:

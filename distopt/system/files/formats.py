@@ -11,11 +11,11 @@ from distopt.system.files.rescue import retry_write
 from distopt.system.files.untrusted import BROKEN, read_mapping, reason
 
 VERSIONS = {
-    "run": 2,
+    "run": 3,
     "checkpoint": 3,
     "cluster": 2,
-    "tuning": 5,
-    "study": 5,
+    "tuning": 6,
+    "study": 6,
     "advice": 1,
     "baseline": 4,
     "benchmark": 2,

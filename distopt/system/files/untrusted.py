@@ -169,7 +169,7 @@ def _parse_yaml(text: str) -> Any:
     return yaml.load(text, Loader=_Distinct)
 
 
-class _Distinct(yaml.CSafeLoader):  # type: ignore[misc, valid-type]
+class _Distinct(yaml.CSafeLoader):
     """A loader that refuses a repeated key, whose first value PyYAML would drop, and reads versions as text."""
 
     def construct_document(self, node: yaml.Node) -> Any:

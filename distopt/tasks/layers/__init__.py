@@ -27,12 +27,10 @@ def trace_layout(task: Task, batch: Batch, sparse: bool = False) -> Layout:
         batch: arrays, or their shapes.
         sparse: the batch holds sparse features.
     """
-    if task.eager:
-        return Layout(tuple(task.eager.layout))
-    frozen = {}
-    if converted := task.converted:  # a frozen head still makes the layers before it hidden ones
-        arrays = {name: converted.frozen[name] for name in converted.module.arrays.frozen_params}
-        frozen = {name: jax.ShapeDtypeStruct(array.shape, array.dtype) for name, array in arrays.items()}
+    if task.backend.observed:
+        return Layout(tuple(task.backend.observed.layout))
+    arrays = task.backend.frozen_params  # a frozen head still makes the layers before it hidden ones
+    frozen = {name: jax.ShapeDtypeStruct(array.shape, array.dtype) for name, array in arrays.items()}
 
     def forward(params: Params, frozen: Params, state: ModelState, batch: Batch) -> Any:
         return task.holding(frozen).forward(params, state, batch, jax.random.key(0))[0]

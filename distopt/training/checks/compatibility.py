@@ -124,13 +124,13 @@ def _of_model(spec: RunSpec, task: Task, optimizer: DistributedOptimizer) -> lis
 
 def _not_eager(spec: RunSpec, task: Task) -> list[str]:
     """Return a problem for each setting that needs a model's operations in JAX."""
-    if not task.eager:
+    if not task.backend.observed:
         return []
     defaults: dict[str, Any] = {"model.sharding": "none", "model.precision": "float32"}
     defaults |= {"launcher.devices_per_worker": 1, "launcher.devices": 1}
     settings = flat(spec.config)
     chosen_by = "adapter.execution" if settings["adapter.execution"] == "eager" else "adapter.device"
-    cause = task.eager.obstacle or f"{chosen_by}={settings[chosen_by]}"
+    cause = task.backend.observed.obstacle or f"{chosen_by}={settings[chosen_by]}"
     return [
         f"{key}={settings[key]}: needs a converted module, and this one runs eagerly ({cause}); set {key}={default}"
         for key, default in defaults.items()

@@ -67,8 +67,8 @@ def _follows_batch_size(model: ProbedModel, batch: Batch) -> bool:
 
 def _multiplies_samples(task: Task, batch: Batch) -> bool:
     """Return whether a matrix product sums over the samples, as attention does."""
-    if task.eager:
-        return task.eager.multiplies_samples
+    if task.backend.observed:
+        return task.backend.observed.multiplies_samples
 
     def list_summed_sizes(size: int) -> list[int]:
         sizes = []

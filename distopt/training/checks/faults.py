@@ -5,22 +5,14 @@ A fault is a text with its cause and its remedy. Adapters attach theirs with `wi
 
 from collections.abc import Iterable
 
-from distopt.errors import ConfigError, listed
+from distopt.errors import ConfigError
 from distopt.tasks import Task
 from distopt.training.spec.resolve import RunSpec
 
 
 def list_known_faults(spec: RunSpec, task: Task) -> list[str]:
     """Return the faults that were found while a model was built."""
-    differences = task.converted.differences(spec.inputs.pass_size) if task.converted else []
-    remedy = "keep such state in a buffer, a tensor or a number" if task.eager else "set adapter.execution=auto"
-    faults = [*task.faults, *(f"{difference}; {remedy}" for difference in differences)]
-    if task.converted and task.converted.module.synchronized_layers and spec.recipe.clients.total > 1:
-        faults.append(
-            f"SyncBatchNorm ({listed(task.converted.module.synchronized_layers, 3)}) is not synchronized, so each "
-            "worker would normalize with its own batch, unlike under DDP; use BatchNorm for that, or GroupNorm"
-        )
-    return faults
+    return [*task.faults, *task.backend.list_faults(spec.inputs.pass_size, spec.recipe.clients.total)]
 
 
 def refuse_or_warn(spec: RunSpec, faults: Iterable[str], *, are_new: bool = False) -> list[str]:

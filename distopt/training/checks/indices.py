@@ -18,7 +18,12 @@ SCANNED = 2**22  # tokens that are read at a time
 def list_faults(experiment: Experiment) -> list[str]:
     """Return a fault if the largest integers of the data are out of range for a lookup of the model."""
     data, model = experiment.problem.dataset, experiment.problem.model
-    if data is None or data.sparse or model.eager or not models.is_foreign(experiment.spec.inputs.model.name):
+    if (
+        data is None
+        or data.sparse
+        or model.backend.observed
+        or not models.is_foreign(experiment.spec.inputs.model.name)
+    ):
         return []
     if not (data.kind == "tokens" or model.reduction):
         return []

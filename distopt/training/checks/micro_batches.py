@@ -40,7 +40,7 @@ def verify_micro_batches(experiment: Experiment) -> Findings:
     if not task.reduction:
         return _verify_returned_mean(ProbedModel(task, experiment.problem.weights), data, inputs.pass_size)
     size = min(inputs.pass_size, EXAMPLES // 2)  # a mean over few samples hides less
-    tolerance = EAGER_TOLERANCE if task.eager else TOLERANCE
+    tolerance = EAGER_TOLERANCE if task.backend.observed else TOLERANCE
     if experiment.config["model"].get("precision") == "bf16":
         tolerance = ROUGH
     halving = _Halving(ProbedModel(task, experiment.problem.weights), data, size, tolerance)
@@ -90,7 +90,7 @@ class _Halving:
                 continue
             if all(self._compute_losses(batch, [seed] * 3) == (together, apart) for seed in range(1, SEEDS)):
                 return f"in training mode {self._describe_losses(together, apart)}"
-            return self._compare_on_average() if self._model.task.eager else self._exchange_halves()
+            return self._compare_on_average() if self._model.task.backend.observed else self._exchange_halves()
         return None
 
     def _exchange_halves(self) -> str | None:

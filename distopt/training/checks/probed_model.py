@@ -95,7 +95,7 @@ class ProbedModel:
 def probe_model(experiment: Experiment, outputs: str | None = None) -> ProbedModel:
     """Return the model of a run without its teacher and label smoothing, perhaps with other `adapter.outputs`."""
     config = changed(experiment.config, {"adapter.outputs": outputs}) if outputs else experiment.config
-    data, converted = experiment.problem.dataset, experiment.problem.model.converted
+    data, converted = experiment.problem.dataset, experiment.problem.model.backend.portable
     task = origin.task_of(config, origin.sizes_of(config, data, converted), converted)
     return ProbedModel(task, experiment.problem.weights)
 

@@ -30,7 +30,7 @@ def count_largest_activation(task: Task, samples: Batch, size: int) -> int | Non
         return None
     shapes = [getattr(variable.aval, "shape", ()) for equation in equations for variable in equation.outvars]
     shapes += [(size, *field.shape[1:]) for field in samples]
-    untraced = size * task.eager.activation_size if task.eager else 0
+    untraced = size * task.backend.observed.activation_size if task.backend.observed else 0
     return int(max(untraced, *map(math.prod, shapes)))
 
 

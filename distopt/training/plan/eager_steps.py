@@ -14,7 +14,7 @@ def list_carried_writes(experiment: Experiment) -> list[str]:
 
 def list_faults(experiment: Experiment) -> list[str]:
     """Return how a server that sees no single parameters would train a module wrongly."""
-    module = experiment.problem.model.eager
+    module = experiment.problem.model.backend.observed
     if not (module and _steps_at_server(experiment) and (flattening := _find_flattening(experiment))):
         return []
     faults = []
@@ -26,7 +26,7 @@ def list_faults(experiment: Experiment) -> list[str]:
 
 
 def _steps_at_server(experiment: Experiment) -> bool:
-    return bool(experiment.problem.model.eager) and experiment.unwrapped.worker.leaves_steps_to_server
+    return bool(experiment.problem.model.backend.observed) and experiment.unwrapped.worker.leaves_steps_to_server
 
 
 def _find_flattening(experiment: Experiment) -> str | None:

@@ -97,12 +97,12 @@ class Experiment(NamedTuple):
     @property
     def optional_params(self) -> OptionalParams:
         """The parameters for which a gradient of 0 means that a step has not used them; see `distopt.rules.unused`."""
-        module, recipe = self.problem.model.eager, self.spec.recipe
+        module, recipe = self.problem.model.backend.observed, self.spec.recipe
         if not module or (recipe.local.name == "sgd" and not recipe.local.get("weight_decay")):  # which moves none
             return OptionalParams()
         if recipe.is_compressed and self.method.optimizer.worker.steps.takes == "gradients":  # it may drop any gradient
             return OptionalParams(tuple(module.idle_params), keeps_state=True)
-        return OptionalParams(tuple(module.arrays.params), keeps_state=bool(module.idle_params))
+        return OptionalParams(tuple(module.trained_params), keeps_state=bool(module.idle_params))
 
     @property
     def without_samples(self) -> "Experiment":

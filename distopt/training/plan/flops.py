@@ -14,11 +14,11 @@ from jax.extend.core import jaxprs_in_params
 
 from distopt.system.compiler import choose_hasty_options
 from distopt.system.extras import optional
+from distopt.system.gpus import read_other_device
 from distopt.tasks import tracing
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.kernels import rewritten
-from distopt.training.plan.module_device import describe_placed
 from distopt.training.plan.program_cache import shared
 from distopt.training.plan.teacher import batch_shapes
 
@@ -32,7 +32,7 @@ def step_flops(experiment: Experiment) -> int:
     A product (m, k) × (k, n) counts 2 m k n. What else a step does is left out, as it is bound by memory; so a model
     without matrix products has 0. Recomputation counts where a user's model asks for it, not where distopt chooses it.
     """
-    if eager := experiment.problem.model.eager:
+    if eager := experiment.problem.model.backend.observed:
         return experiment.budget.batch_size * eager.train_flops
 
     def count() -> tuple[int]:
@@ -45,8 +45,8 @@ def step_flops(experiment: Experiment) -> int:
 def forward_flops(experiment: Experiment) -> int:
     """Return the operations of evaluating one sample; 0 if the model cannot be traced, which `shape_check` tells."""
     task = experiment.problem.model
-    if task.eager:
-        return task.eager.eval_flops
+    if task.backend.observed:
+        return task.backend.observed.eval_flops
 
     def count() -> tuple[int]:
         try:
@@ -81,7 +81,7 @@ def gradient(experiment: Experiment, rewrite: Callable[[Any], Any] = rewritten) 
     task, micro = experiment.problem.model, experiment.spec.inputs.micro_batch_size
 
     # No array is made: nothing may compute before the launcher has begun.
-    key, frozen = jax.eval_shape(lambda: jax.random.key(0)), task.converted.frozen if task.converted else {}
+    key, frozen = jax.eval_shape(lambda: jax.random.key(0)), task.backend.frozen
     like = frozen, *task.initial, batch_shapes(experiment.problem.dataset, experiment.budget.batch_size), key
     return rewrite(lambda frozen, *given: value_and_grad(task.holding(frozen), micro)(*given)), like
 
@@ -120,7 +120,7 @@ def product_rate(precision: str = "float32") -> float:
     The rate of an eager module's device is not measured, and is 0; so is one whose measurement fails.
     """
     with optional("no rate of matrix products"):
-        return 0.0 if describe_placed() else _measure_products(jax.local_devices()[0], precision)
+        return 0.0 if read_other_device() else _measure_products(jax.local_devices()[0], precision)
     return 0.0
 
 

@@ -28,7 +28,7 @@ def count_model_flops(experiment: Experiment) -> int:
     A product of the forward pass counts once, and once more for each operand that needs a gradient. So a dense layer
     counts three times, but the first layer and a frozen one twice.
     """
-    if experiment.problem.model.eager:
+    if experiment.problem.model.backend.observed:
         return step_flops(experiment)
 
     def count() -> tuple[int]:

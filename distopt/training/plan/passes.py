@@ -35,7 +35,7 @@ def describe_passes(experiment: Experiment) -> dict[str, Any]:
 
 def _name_attention_kernel(experiment: Experiment) -> str | None:
     """Return the kernel of attention in training, or both joined by `+`; None if the model does not call `attend`."""
-    if experiment.problem.model.eager:
+    if experiment.problem.model.backend.observed:
         return None
 
     def find_kernels() -> tuple[str]:
@@ -54,7 +54,7 @@ def _has_scope(jaxpr: Any, scope: str) -> bool:
 def _describe_loss(experiment: Experiment) -> tuple[Callable[..., jax.Array], tuple[Any, ...]]:
     """Return the loss of one micro-batch as a function, and the shapes of its arguments, the parameters first."""
     task = experiment.problem.model
-    frozen = dict(task.converted.frozen) if task.converted and not task.eager else {}
+    frozen = {} if task.backend.observed else dict(task.backend.frozen)
     batch = batch_shapes(experiment.problem.dataset, experiment.spec.inputs.pass_size)
     key = jax.eval_shape(lambda: jax.random.key(0))
 

@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Any
 
 from distopt.datasets.spec import FILE_KEYS, DataSpec, InputFile
-from distopt.datasets.tabular.options import TableOptions
 from distopt.errors import ConfigError
 from distopt.runs.moved import find_stored_run
 from distopt.system.files import digest
@@ -16,7 +15,7 @@ from distopt.training.plan import preprocessing, weights
 
 def adopt_stored_reading(spec: DataSpec[Any], config: Mapping[str, Any]) -> DataSpec[Any]:
     """Return a spec whose files have the encodings of the run that it resumes, replays or starts from."""
-    if not isinstance(spec.options, TableOptions):
+    if not spec.files:
         return spec
     with suppress(ConfigError, *BROKEN):  # whoever needs a damaged folder or file reports it
         if folder := find_stored_run(config) or _find_source_run(config):

@@ -23,7 +23,7 @@ from distopt.system.files import digest
 from distopt.system.files.npz import read_arrays
 from distopt.system.files.untrusted import BROKEN, reason
 from distopt.tasks import ModelState, Task
-from distopt.tasks.converted import Converted
+from distopt.tasks.backend import PortableModel
 from distopt.tasks.distillation import LESSONS
 from distopt.training.pipeline import statistics
 from distopt.training.plan import loading, origin
@@ -40,7 +40,7 @@ class Teacher(NamedTuple):
     folder: Path
     config: Mapping[str, Any]  # of its run
     arrays: Mapping[str, np.ndarray]  # by name, with a leading axis of members; of a center, one
-    converted: Converted | None = None  # a PyTorch model, which workers cannot build
+    converted: PortableModel | None = None  # a PyTorch model, which workers cannot build
     order: tuple[int, ...] = ()  # its output for each class of the student, if they number them differently
 
 
@@ -74,7 +74,7 @@ def bring(data: Dataset | None, folder: str, settings: Mapping[str, Any], truste
     )
     if not origin.same_frozen(info.get("contents"), task := _task(teacher, data)):
         raise ConfigError(f"teacher={folder}: its frozen weights have changed since; restore their source")
-    return data._replace(teacher=teacher._replace(arrays=_members(teacher, data), converted=task.converted))
+    return data._replace(teacher=teacher._replace(arrays=_members(teacher, data), converted=task.backend.portable))
 
 
 def hear(data: Dataset, temperature: float) -> Dataset:
@@ -91,7 +91,7 @@ def hear(data: Dataset, temperature: float) -> Dataset:
     like, state = jax.jit(task.init)(jax.random.key(teacher.config["seed"]))
     params = jax.tree.map(jnp.asarray, unnamed(teacher.arrays, like))
     members = len(jax.tree.leaves(params)[0])
-    if task.eager:  # whose state includes buffers that training leaves alone
+    if task.backend.observed:  # whose state includes buffers that training leaves alone
         state = {name: jnp.asarray(teacher.arrays[f"{statistics.STATE}{name}"][0]) for name in state}
     kept = {name: jnp.asarray(teacher.arrays[f"{statistics.STATE}{name}"]) for name in _statistics(teacher, task, data)}
     if state and statistics.are_recomputed(teacher.config, task):
@@ -215,7 +215,7 @@ def _members(teacher: Teacher, data: Dataset) -> dict[str, np.ndarray]:
     """Return the arrays with a leading axis of members; refuse those that are not of its model on these data."""
     task, name = _task(teacher, data), f"model={teacher.config['model']['name']}"
     params, state = task.initial
-    kept = state if task.eager else pick(state, _statistics(teacher, task, data))
+    kept = state if task.backend.observed else pick(state, _statistics(teacher, task, data))
     trained = dict(zip(paths(params), (leaf.shape for leaf in jax.tree.leaves(params)), strict=True))
     besides = {f"{statistics.STATE}{key}": leaf.shape for key, leaf in kept.items()}
     used = {key: a for key, a in teacher.arrays.items() if key in besides or not key.startswith(statistics.STATE)}

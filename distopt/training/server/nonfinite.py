@@ -50,13 +50,18 @@ def fold_finite(
         folded = fold(center, jax.tree.map(jnp.array, state), candidates, *origins.select(tried))
         for name, values in {"commit_norm": folded.norm, **folded.update.metrics}.items():
             measured.setdefault(name, np.full(len(messages), np.nan))[tried] = np.asarray(values)
-        good = [i for i in tried if is_finite_commit(losses[i], measured["commit_norm"][i])]
-        if good == tried:
-            if is_finite(folded.update.center):
-                return Sifted(folded, tried, measured)
-            good = []
-        tried = good
+        are_finite = [is_finite_commit(losses[i], measured["commit_norm"][i]) for i in tried]
+        if all(are_finite) and is_finite(folded.update.center):
+            return Sifted(folded, tried, measured)
+        tried = select_retried(tried, are_finite)
     return Sifted(None, [], measured)
+
+
+def select_retried(tried: Sequence[int], are_finite: Sequence[bool]) -> list[int]:
+    """Return the commits to fold after an update that was not finite: the finite ones, unless all of them are."""
+    if all(are_finite):
+        return []
+    return [place for place, is_kept in zip(tried, are_finite, strict=True) if is_kept]
 
 
 @jax.jit

@@ -33,21 +33,21 @@ def tabulate_commits(applied: Applied, time_s: float, *, requires_finite: bool) 
 
     rows = []
     if dropped:
-        row = _make_row(dropped.delivery, dropped.version, dropped.staleness, time_s, windows.pop() | UNMEASURED)
-        rows.append(row | {"accepted": 0})
+        rows.append(make_dropped_row(dropped.delivery, dropped.version, dropped.staleness, time_s, windows.pop()))
     for i, delivery in enumerate(applied.deliveries):
         values = windows[i]
         for name, column in measured.items():
             values[name] = column[i] if column.ndim else column
         if requires_finite and not is_finite_commit(values["loss"], values["commit_norm"]):
             raise Diverged(describe_divergence(applied.version, delivery.worker, values["loss"], values["commit_norm"]))
-        rows.append(_make_row(delivery, applied.version, applied.staleness[i], time_s, values))
+        rows.append(make_row(delivery, applied.version, applied.staleness[i], time_s, values))
     if requires_finite and is_center_finite is not None and not is_center_finite:
         raise Diverged(describe_server_divergence(applied.version))
     return rows
 
 
-def _make_row(delivery: Delivery, update: int, staleness: int, time_s: float, values: Mapping[str, Any]) -> Row:
+def make_row(delivery: Delivery, update: int, staleness: int, time_s: float, values: Mapping[str, Any]) -> Row:
+    """Return the row of a commit, with the values that were measured of it."""
     row = commit_row(
         update,
         delivery.worker,
@@ -67,3 +67,8 @@ def _make_row(delivery: Delivery, update: int, staleness: int, time_s: float, va
     for name, value in values.items():
         row[name] = float(value)
     return row
+
+
+def make_dropped_row(delivery: Delivery, update: int, staleness: int, time_s: float, values: Mapping[str, Any]) -> Row:
+    """Return the row of a commit that the server has dropped, with the values of its window."""
+    return make_row(delivery, update, staleness, time_s, {**values, **UNMEASURED}) | {"accepted": 0}

@@ -26,10 +26,10 @@ from distopt.models.pipeline import STACK, bubble, micro_batches
 from distopt.rules import Params
 from distopt.rules.layout import NO_LAYOUT, Layout
 from distopt.system import gpus
+from distopt.system.gpus import read_other_device
 from distopt.tasks import Batch, ModelState, Task, tracing
 from distopt.tasks.accumulation import value_and_grad
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.module_device import describe_placed
 from distopt.training.plan.sizes import AXIS
 from distopt.training.spec.execution import DeviceRequest
 from distopt.training.spec.resolve import RunSpec, count_needed_devices
@@ -221,7 +221,7 @@ def describe_device() -> dict[str, Any]:
     device = jax.local_devices()[0]
     before = _reported
     _reported = (device.memory_stats() or {}).get("peak_bytes_in_use", 0)
-    kind = describe_placed() or device.device_kind
+    kind = read_other_device() or device.device_kind
     return {"device": kind, "peak_device_bytes": _reported if _reported > before else None}
 
 

@@ -5,7 +5,7 @@ import pytest
 from matplotlib.figure import Figure
 
 import distopt
-from distopt.report.figures import plots
+from distopt.report.figures import run_plots
 from distopt.report.figures.progress import choose_tuned_x, x_label
 from distopt.report.figures.ticks import label_logarithmic
 from distopt.runs.results import load
@@ -81,8 +81,8 @@ def test_so_are_those_of_a_tuning(tmp_path):
 
 def test_a_run_with_a_budget_in_rounds_is_drawn_over_them(tmp_path, monkeypatch):
     saved = {}
-    monkeypatch.setattr(plots, "save", lambda figure, folder, name: [saved.setdefault(name, figure)])
-    plots.plot_run(load(write_run(tmp_path, "agn", stop={"updates": 30})), tmp_path)
+    monkeypatch.setattr(run_plots, "save", lambda figure, folder, name: [saved.setdefault(name, figure)])
+    run_plots.plot_run(load(write_run(tmp_path, "agn", stop={"updates": 30})), tmp_path)
     assert saved["loss_accuracy"].axes[0].get_xlabel() == "updates of the center"
 
 

@@ -14,7 +14,7 @@ from distopt.commands import plot
 from distopt.errors import ResultsError
 from distopt.report.figures import animation, paths
 from distopt.report.figures.paths import Moves, pushes, windows
-from distopt.report.figures.plots import plot_run
+from distopt.report.figures.run_plots import plot_run
 from distopt.runs.results import Run, load
 from scripts.tools import folders
 from tests.commands.calls import call

@@ -13,7 +13,7 @@ from distopt.report.figures.curves import convergence_figure
 from distopt.report.figures.heatmap import efficiency_figure
 from distopt.report.figures.histograms import staleness_figure
 from distopt.report.figures.options import Options, using
-from distopt.report.figures.plots import plot_run
+from distopt.report.figures.run_plots import plot_run
 from distopt.report.figures.style import color, marker
 from distopt.runs.results import load
 from scripts.tools import folders

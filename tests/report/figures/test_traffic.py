@@ -18,8 +18,8 @@ from distopt.records import CONSENSUS
 from distopt.report.comparison.compare import compare
 from distopt.report.figures.consensus import consensus_figure
 from distopt.report.figures.layouts import places
-from distopt.report.figures.plots import plot_run
 from distopt.report.figures.progress import x_label
+from distopt.report.figures.run_plots import plot_run
 from distopt.report.figures.timeline import spans
 from distopt.report.figures.traffic import traffic_figure
 from distopt.rules.peering import Peering

@@ -15,8 +15,8 @@ import pytest
 
 import distopt
 from distopt.errors import ConfigError
+from distopt.launchers.ray.trials import outputs
 from distopt.records import News
-from distopt.runner.executor import outputs
 from distopt.runner.trackers import Tracking
 from distopt.runs.results import Run
 from distopt.system.files.lock import Claim

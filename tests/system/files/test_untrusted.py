@@ -11,8 +11,8 @@ import pytest
 import yaml
 
 from distopt import cli
-from distopt.datasets.tabular.frames import read_file
 from distopt.errors import DistoptError
+from distopt.readers.tabular.frames import read_file
 from distopt.system.files import npz, untrusted
 
 

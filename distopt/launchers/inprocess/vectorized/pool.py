@@ -27,7 +27,9 @@ from distopt.launchers.inprocess.vectorized.fleet import Central, Fleet, Pulls, 
 from distopt.launchers.inprocess.vectorized.programs import LocalSteps, Program, Programs
 from distopt.launchers.inprocess.vectorized.records import Recorded
 from distopt.launchers.inprocess.vectorized.sharding import OneDevice, Sharded
-from distopt.launchers.inprocess.vectorized.turns import Stretches, Turn
+from distopt.launchers.inprocess.vectorized.stretches import Stretches, pad_length
+from distopt.launchers.inprocess.vectorized.turn_links import gather_links
+from distopt.launchers.inprocess.vectorized.turns import Turn
 from distopt.records import News, Watch
 from distopt.rules import Evaluated, Params
 from distopt.rules.windows import WhenFree
@@ -145,6 +147,7 @@ class Pool:
         # Whether windows of other lengths are computed together: where every worker has another one.
         self._varied = on_devices.pads_batches and isinstance(self._rules.worker.steps.until, WhenFree)
         self._fixed_steps = _find_fixed_steps(experiments[0], devices)
+        self._peerings = [experiment.method.peering for experiment in experiments]
         self._stretches = Stretches(experiments)
         self._served: dict[int, Recorded] = {}
         self._keys = jnp.stack([replica.step_key for replica in replicas])
@@ -234,7 +237,7 @@ class Pool:
         Without `applies`, only the windows of a single update are computed, which may lack commits; see `ChainShape`.
         """
         shape, rows = self.chain_shape, self._replicas[0].experiment.sizes.rows
-        links = self._stretches.links({0: turns}, (shape.updates, 1, shape.quorum))
+        links = gather_links(self._peerings, {0: turns}, (shape.updates, 1, shape.quorum))
         chain = make_chain(turns, itineraries, links, shape, rows)._replace(applies=np.bool(applies))
         inputs = ChainInputs(self._numbers, self._step_numbers, self._keys, self._data)
         outputs = self._call(self._chain, (shape, rows, _sizes(chain)), inputs, self._fleet, self._central, chain)
@@ -379,7 +382,7 @@ class Pool:
         progress = jax.eval_shape(self._steps.take.jitted, *steps)
         ended = batches._replace(indices=None, samples=None)
         updates = min(self._workers // experiment.budget.quorum, experiment.evaluation.every)
-        size = self._stretches.padded(updates, experiment.budget.quorum)
+        size = pad_length(updates, experiment.budget.quorum, experiment.workers)
         who = jax.ShapeDtypeStruct((size, runs, experiment.budget.quorum), np.int32)
         due, adopting = jax.ShapeDtypeStruct(who.shape[:2], bool), jax.ShapeDtypeStruct((who.size,), np.int32)
         pulls: Any = Pulls(who, adopting, adopting) if self._rules.worker.pull else None

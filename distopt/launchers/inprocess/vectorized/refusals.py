@@ -11,6 +11,7 @@ from distopt.launchers.inprocess.vectorized.pool import Pool
 from distopt.launchers.inprocess.vectorized.records import Recorded, TurnColumns, join_columns
 from distopt.launchers.inprocess.vectorized.turns import Turn
 from distopt.records import News
+from distopt.training.server.nonfinite import select_retried
 from distopt.training.spec.participation import RestartCause
 from distopt.training.worker.batches import Itinerary
 
@@ -60,14 +61,13 @@ def take_guarded(
 def _take_finite_commits(pool: Pool, run: int, turn: Turn) -> Generator[News, None, TurnColumns]:
     """Make an update of a turn's finite commits, or of none if the center would not be finite; restart the others."""
     backup = pool.copy_run(run)
-    kept = np.arange(len(turn.commits))
+    kept = list(range(len(turn.commits)))
     columns = attempt = (yield from pool.serve(run, [turn])).read()
     of_applied = {name: values.copy() for name, values in columns.of_applied.items()}
     while not attempt.is_turn_finite.all():
         pool.restore_run(run, backup)
-        is_finite = attempt.is_commit_finite[0]
-        kept = kept[:0] if is_finite.all() else kept[is_finite]
-        if not len(kept):
+        kept = select_retried(kept, attempt.is_commit_finite[0].tolist())
+        if not kept:
             pool.skip_update(run)
             break
         commits = tuple(turn.commits[place] for place in kept)

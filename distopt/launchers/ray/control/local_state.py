@@ -34,7 +34,7 @@ def is_always_needed(experiment: Experiment) -> bool:
 
 def is_cheap(experiment: Experiment) -> bool:
     """Return whether a run has checkpoints, and states that are small enough to be copied unasked, and on the host."""
-    if experiment.spec.execution.actors.gpus_per_actor and not experiment.problem.model.eager:
+    if experiment.spec.execution.actors.gpus_per_actor and not experiment.problem.model.backend.observed:
         return False
     size = tree_bytes(checkpoint_layout(experiment))
     is_small = size <= SMALL_BYTES and 2 * experiment.workers * size <= scratch.IN_MEMORY

@@ -10,7 +10,6 @@ from distopt.errors import ConfigError, listed
 from distopt.system.gpus import JAX, Framework, explain_disabled, explain_unusable
 from distopt.training.checks.support import spelled
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.module_device import select_framework
 from distopt.training.spec.execution import Execution
 
 #: the resources by which Ray labels nodes with GPUs of Apple, AMD, Intel and MetaX
@@ -61,7 +60,7 @@ def layout(
     team_size = count_team(experiment.spec.execution)
     if alone := devices > 1 or experiment.all_reduces:
         _check_alone(experiment)
-    without = without_gpus(lacking, select_framework(experiment.config, experiment.problem.model))
+    without = without_gpus(lacking, experiment.problem.model.backend.select_framework(experiment.config))
     per_actor = request.gpus_per_actor
     if per_actor and per_actor > 1 and per_actor % 1:
         raise ConfigError(f"launcher.gpus_per_actor={per_actor} must be a whole number, or a share of one GPU")

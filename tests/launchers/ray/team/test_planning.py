@@ -7,7 +7,7 @@ import pytest
 from distopt.cli import main
 from distopt.cluster.calibrate import line
 from distopt.errors import ConfigError
-from distopt.launchers.footprint import ACTOR
+from distopt.launchers.ray.footprint import ACTOR
 from distopt.launchers.ray.hosts.layout import Layout, unused
 from distopt.launchers.ray.hosts.placement import assign_bundles, plan_bundles, require_room
 from tests.launchers.ray.layouts import planned

@@ -1,0 +1,1 @@
+"""`distopt advise` and `distopt benchmark`, with their searches, analysis, figures and pages."""

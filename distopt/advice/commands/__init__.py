@@ -1,0 +1,1 @@
+"""The two commands, which `distopt.cli` finds by name."""

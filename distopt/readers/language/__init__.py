@@ -1,0 +1,1 @@
+"""Texts, token files, documents and conversations."""

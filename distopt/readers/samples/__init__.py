@@ -1,0 +1,1 @@
+"""New samples for a trained model, as users have them."""

@@ -1,0 +1,1 @@
+"""The preprocessing of tables and image files."""

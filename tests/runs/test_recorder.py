@@ -103,7 +103,7 @@ def test_the_end_is_told(book: Recorder, commits: pd.DataFrame) -> None:
     center = {"Dense_0/kernel": np.arange(6.0).reshape(2, 3), "x": np.zeros(0, np.float32)}
     book.finish(Outcome("stopped", "stop.updates=50 reached", center, {"virtual_s": float("nan")}), SECONDS)
     info = json.loads((book.folder / "run.json").read_text(), parse_constant=pytest.fail)
-    assert (info["schema"], info["status"], info["reason"]) == (2, "stopped", "stop.updates=50 reached")
+    assert (info["schema"], info["status"], info["reason"]) == (3, "stopped", "stop.updates=50 reached")
     assert info["total_s"] == sum(info[f"{phase}_s"] for phase in SECONDS) == 10
     assert info["virtual_s"] is None
     json.loads((book.folder / "summary.json").read_text(), parse_constant=pytest.fail)

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from enum import Enum, auto
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from distopt.runs.unconverged import CHECKS
 
@@ -13,7 +13,7 @@ class Finding(NamedTuple):
     kind: str  # one of `KINDS`
     optimizer: str | None  # the contender; None: it concerns all
     words: str  # the fact, and a setting only where the remedy follows from it
-    settings: Sequence[str] = ()  # the keys that it is about, for the summary of its kind
+    settings: tuple[str, ...] = ()  # the keys that it is about, for the summary of its kind
 
     def __str__(self) -> str:
         return f"{self.optimizer}: {self.words}" if self.optimizer else self.words
@@ -76,3 +76,9 @@ OF_TABLE = ("replicas", "averaged", "order", "conditions", "budget")
 def name_kind(finding: Finding) -> str:
     """Return a finding's key in `KINDS`, also if a stored one names a kind that is not listed."""
     return finding.kind if finding.kind in KINDS else "audit"
+
+
+def read_finding(stored: Sequence[Any]) -> Finding:
+    """Return a finding from the list that a file has for it."""
+    kind, contender, words, settings = stored
+    return Finding(str(kind), None if contender is None else str(contender), str(words), tuple(map(str, settings)))

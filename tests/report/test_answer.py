@@ -66,8 +66,8 @@ def test_a_caveat_keeps_workloads_with_two_settings_apart(tmp_path):
 def test_caveats_are_merged_ordered_and_counted(tmp_path):
     times = {"adag": 10, "agn": 20, "diloco": 30}
     of_both = [Finding("past_best", "agn", "it rose"), Finding("failed", "agn", "9 of 10 trials failed")]
-    of_both.append(Finding("edge", "diloco", "x=1", ["x"]))
-    of_wan = [Finding("edge", "agn", "y=2", ["y"]), Finding("unstable", "agn", "it diverged")]
+    of_both.append(Finding("edge", "diloco", "x=1", ("x",)))
+    of_wan = [Finding("edge", "agn", "y=2", ("y",)), Finding("unstable", "agn", "it diverged")]
     records = [make_record(tmp_path, "lan", times, findings=of_both)]
     records.append(make_record(tmp_path, "wan", times, findings=of_both + of_wan))
     result = TuningResult(tmp_path, records)

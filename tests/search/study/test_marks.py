@@ -2,7 +2,7 @@
 
 import pytest
 
-from distopt.config.spaces import Range
+from distopt.cli import main
 from distopt.search.study.marks import compute_marks, describe_change
 from distopt.search.tune import plan_study
 
@@ -24,15 +24,6 @@ def explain(before, after, *, any_code):
     return describe_change(compute_marks(before), compute_marks(after), any_code=any_code)
 
 
-def test_a_packaged_space_counts_as_code(tmp_path):
-    today = plan_workload(tmp_path, "adag")
-    (adag,) = today.contenders
-    upgraded = today._replace(contenders=[adag._replace(space={**adag.space, "optimizer.gamma": Range(1e-9, 1.0)})])
-    assert explain(today, today, any_code=False) is None
-    assert explain(today, upgraded, any_code=True) is None
-    assert "--any-code" in explain(today, upgraded, any_code=False)
-
-
 @pytest.mark.parametrize(
     ("before", "after"),
     [
@@ -45,20 +36,29 @@ def test_the_users_space_counts_with_any_code(tmp_path, before, after):
     assert "search spaces have changed" in explain(*workloads, any_code=True)
 
 
-def test_the_default_exchange_counts_as_code_and_a_change_to_a_server_does_not(tmp_path):
-    default = plan_workload(tmp_path, "averaging")
-    server = plan_workload(tmp_path, "averaging cluster.network.collective=server")
-    server = server._replace(contenders=[server.contenders[0]._replace(label=default.contenders[0].label)])
-    assert explain(server, default, any_code=True) == "its collective has changed"
-    stored_by_0_12 = {key: mark for key, mark in compute_marks(server).items() if key != "exchange"}
-    assert describe_change(stored_by_0_12, compute_marks(default), any_code=True) is None
+def test_any_code_excuses_only_code(tmp_path):
+    workload = plan_workload(tmp_path, "adag")
+    marks = compute_marks(workload)
+    assert describe_change(marks, marks, any_code=False) is None
+    assert describe_change(marks | {"code": "other"}, marks, any_code=True) is None
+    assert "--any-code" in describe_change(marks | {"code": "other"}, marks, any_code=False)
+    assert describe_change(marks | {"release": "0.12"}, marks, any_code=False) == "another release has searched it"
 
 
-def test_the_default_trials_count_as_code_and_given_ones_do_not(tmp_path):
-    today = plan_workload(tmp_path, "adag")
-    former = today._replace(settings=today.settings._replace(trials=30))
-    given = today._replace(settings=today.settings._replace(has_trials=True))
-    assert explain(former, today, any_code=True) is None
-    assert "--any-code" in explain(former, today, any_code=False)
-    assert "have changed" in explain(former, given, any_code=True)
-    assert today.settings.identity[:3] == (30, 2, 6), "as 0.11 stored it"
+@pytest.mark.parametrize(
+    ("change", "counts"), [({"trials": 7}, True), ({"cost": "bytes"}, True), ({"processes": 3}, False)]
+)
+def test_a_setting_of_the_search_counts_unless_it_only_places_runs(tmp_path, change, counts):
+    workload = plan_workload(tmp_path, "adag")
+    changed = workload._replace(settings=workload.settings._replace(**change))
+    assert bool(explain(workload, changed, any_code=True)) == counts
+
+
+def test_any_code_refuses_a_workload_of_another_release_and_keeps_it(tmp_path, capsys):
+    plan_workload(tmp_path, "adag")
+    stored = tmp_path / "out" / "searches" / "booth.json"
+    stored.parent.mkdir(parents=True)
+    stored.write_text('{"asked": "b07d"}')
+    assert main(["tune", str(tmp_path / "study.yaml"), f"output={tmp_path / 'out'}", "--any-code"]) == 1
+    assert "another release has searched booth" in capsys.readouterr().err
+    assert stored.read_text() == '{"asked": "b07d"}'

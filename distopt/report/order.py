@@ -10,11 +10,10 @@ WAITING = 0.5  # share of the workers' time from which messages, not steps, set 
 
 def round_robin(run: Run) -> str | None:
     """Return a note if an asynchronous run's commits came nearly in round robin; else None."""
-    variation = run.summary.get("order_cv")
-    if not is_round_robin(variation):
+    if not is_round_robin(run.summary.get("order_cv")):
         return None
     cause = _simulated(run) if run.config["launcher"]["name"] == "sim" else _real(run)
-    return f"nearly round robin (cv {variation:.2f}), the worst case for asynchronous methods: {cause}"
+    return f"the workers' order was nearly round robin, the worst case for asynchronous methods: {cause}"
 
 
 def _simulated(run: Run) -> str:

@@ -28,6 +28,7 @@ TAIL = (0.6, 1.0)  # shares of the progress between which the trend at the end i
 BEFORE_ANNEALING = (0.3, 0.8)  # the same for the trend before a schedule has lowered the learning rate much
 FALL = 0.08  # share of the loss by which an improving run falls when its progress doubles
 FALL_OF_DECREASE = 0.25  # or this share of its decrease below the baseline, since most of a loss may be irreducible
+STEEP = 0.1  # share of that decrease from which the fall is worth a larger budget
 FLAT = 0.025  # share of the loss, and of its distance from the baseline, by which a converged run changes at most
 FLAT_LEVEL = 0.9  # the confidence with which the trend must be within that, on either side
 RISE = 0.2  # share of the best loss by which a run that is past its best ends above it
@@ -52,6 +53,7 @@ class Diagnosis(NamedTuple):
     health: Health
     evidence: str
     overfits: bool = False  # the validation loss rose, and the training loss did not
+    falls_steeply: bool = False  # see `STEEP`
 
 
 class Trend(NamedTuple):
@@ -110,11 +112,6 @@ def read_health(run: Run) -> Health | None:
 def has_failed(run: Run) -> bool:
     """Return whether a run is unstable or learnt nothing, so that it needs other settings and not another budget."""
     return read_health(run) in (Health.UNSTABLE, Health.LEARNT_NOTHING)
-
-
-def is_improving(run: Run) -> bool:
-    """Return whether a run was still improving at its end."""
-    return read_health(run) is Health.IMPROVING
 
 
 def is_unstable(run: Run) -> bool:
@@ -195,7 +192,8 @@ def _find_fall(loss: LossCurve, baseline: float) -> Diagnosis | None:
     if lasting_fall <= FALL * abs(last) and fall <= FALL_OF_DECREASE * decrease:
         return None
     change = f"from {before:.4g} to {last:.4g} since update {loss.updates[tail.start]:,.0f}"
-    return Diagnosis(Health.IMPROVING, f"the {loss.split} loss was still falling at the end ({change})")
+    evidence = f"the {loss.split} loss was still falling at the end ({change})"
+    return Diagnosis(Health.IMPROVING, evidence, falls_steeply=bool(fall > STEEP * decrease))
 
 
 def _find_plateau(loss: LossCurve, baseline: float) -> Diagnosis | None:

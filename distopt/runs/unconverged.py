@@ -43,9 +43,8 @@ def find_result_warnings(run: Run) -> dict[str, str]:
         for label, check in CHECKS.items():
             if warning := check.describe(run):
                 warnings[label] = warning
-        diagnosis = diagnose_run(run)
-        if diagnosis and (remedy := suggest_remedy(run, diagnosis)):
-            warnings[HEALTH] = f"{diagnosis.health}: {diagnosis.evidence}; {remedy}"
+        if warning := describe_health(run):
+            warnings[HEALTH] = warning
     return warnings
 
 
@@ -55,13 +54,11 @@ def kind_of(warning: str) -> str:
 
 
 def describe_health(run: Run) -> str | None:
-    """Return a run's health, with evidence and remedy unless it converged; None if it is unknown."""
-    if (diagnosis := diagnose_run(run)) is None:
-        return None
-    if diagnosis.health is Health.CONVERGED:
-        return str(diagnosis.health)
-    remedy = suggest_remedy(run, diagnosis)
-    return f"{diagnosis.health}: {diagnosis.evidence}" + (f"; {remedy}" if remedy else "")
+    """Return a run's health with evidence and remedy; None if it needs no change."""
+    diagnosis = diagnose_run(run)
+    if diagnosis and (remedy := suggest_remedy(run, diagnosis)):
+        return f"{diagnosis.health}: {diagnosis.evidence}; {remedy}"
+    return None
 
 
 def suggest_remedy(run: Run, diagnosis: Diagnosis) -> str | None:
@@ -80,9 +77,17 @@ def suggest_remedy(run: Run, diagnosis: Diagnosis) -> str | None:
         return f"lower {rate} or optimizer.window" if has_local_steps else f"lower {rate}"
     if health is Health.LEARNT_NOTHING:
         return f"tune {rate} with `distopt tune`, and check the budget and the data"
-    if health is Health.IMPROVING and (budget := find_exhausted_budget(run)):
-        return f"train for longer than {budget}, or tune {rate} with `distopt tune`"
+    if is_undertrained(run):
+        return f"train for longer than {find_exhausted_budget(run)}, or tune {rate} with `distopt tune`"
     return None
+
+
+def is_undertrained(run: Run) -> bool:
+    """Return whether its budget ended a run whose loss fell steeply. A budget in tokens is part of the question."""
+    diagnosis = diagnose_run(run)
+    if not diagnosis or run.config.get("tokens"):
+        return False
+    return diagnosis.falls_steeply and bool(find_exhausted_budget(run))
 
 
 def _has_risen_only_in_tail(run: Run) -> bool:
@@ -98,7 +103,7 @@ def find_exhausted_budget(run: Run) -> str | None:
     return run.stop.setting if run.stop and run.stop.is_by_budget else None
 
 
-#: by their labels in a run's summary, which are also their kinds of caveat
+#: by their kinds of caveat
 CHECKS = {
     "stall": Check(describe_stall, "runs ended early, since absent workers never return", voids_ranking=True),
     "trace": Check(describe_unmet_trace, "runs never meet cluster.failures.trace", voids_ranking=True),

@@ -36,7 +36,6 @@ def test_the_useful_share_is_in_summary_and_comparison(runs, capsys):
     waiting, going_on = runs
     assert waiting.summary["useful_share"] == pytest.approx(3 / 5.1)
     assert going_on.summary["useful_share"] == pytest.approx(going_on.commits.shape[0] / 48)
-    assert "useful      59 % of the workers' time" in ends.summary(waiting)
     assert main(["compare", *(str(run.folder) for run in runs)]) == 0
     assert "59 %" in capsys.readouterr().out
 

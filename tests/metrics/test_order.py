@@ -11,6 +11,7 @@ from distopt.cluster.laws import Law
 from distopt.config import choices, compose
 from distopt.metrics.order import ROUND_ROBIN, variation
 from distopt.report.ends import summary
+from distopt.report.order import round_robin
 
 
 def scheduled(cluster, workers=16, window=10, rounds=60, size=20_000):
@@ -66,8 +67,16 @@ def test_the_presets_that_the_manual_calls_irregular():
         ("optimizer=averaging", None),
     ],
 )
-def test_the_summary_names_the_setting(settings, told, tmp_path):
+def test_the_note_names_the_setting(settings, told, tmp_path):
     common = "launcher=sim model=booth dataset=none optimizer=agn workers=8 steps=300 evaluate.points=1"
-    text = summary(distopt.run(f"{common} output={tmp_path} {settings}"))
+    text = round_robin(distopt.run(f"{common} output={tmp_path} {settings}")) or ""
     assert ("nearly round robin" in text) == (told is not None)
     assert (told or "") in text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("rate", "is_named"), [(0.001, False), (0.15, True)])
+def test_the_summary_names_the_order_only_if_the_run_failed(rate, is_named, tmp_path):
+    common = "launcher=sim model=booth dataset=none optimizer=agn workers=8 steps=300 local=sgd"
+    run = distopt.run(f"{common} local.learning_rate={rate} output={tmp_path}")
+    assert ("nearly round robin" in summary(run)) == is_named

@@ -143,7 +143,6 @@ def test_a_sample_of_text_is_kept_and_shown(tmp_path: Path, text: str, monkeypat
     assert 10 <= len(samples[0].decode()) <= 40  # some bytes may be one sign together
     told = summary(runs[0])
     assert "a sample of what it writes (sample.txt):" in told
-    assert f"parameters  {runs[0].info['parameters']:,}" in told
     (runs[0].folder / "sample.txt").write_bytes(b"the owl\x1b[31m\xff\nand the cat\r")
     assert summary(runs[0]).splitlines()[-2:] == ["    the owl\ufffd[31m\ufffd", "    and the cat\ufffd"]
     ensemble = distopt.run([*RUN, text, "launcher=sim", "optimizer=ensemble", f"output={tmp_path / 'c'}"])

@@ -21,11 +21,13 @@ def _in_empty_folder(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize(("table", "accuracy"), [(None, 0.95), ("iris", 0.85)])
-def test_the_printed_command_trains_a_default_run_out(table, accuracy, capsys):
+def test_the_printed_command_trains_a_short_run_out(table, accuracy, capsys):
     words = ["run", "launcher=sim", "name=first"]
     if table:
         getattr(datasets, f"load_{table}")(as_frame=True).frame.to_csv("my (1).csv", index=False)
         words.append("dataset.file=my (1).csv")
+    else:
+        words.append("epochs=20")
     assert main(words) == 0
     printed = capsys.readouterr().out
     assert printed.splitlines()[-1].startswith("results: ")
@@ -33,12 +35,6 @@ def test_the_printed_command_trains_a_default_run_out(table, accuracy, capsys):
     run = distopt.run(shlex.split(command))
     assert run.summary["validation_accuracy_final"] >= accuracy
     assert distopt.compare(run)["health"].item() in ("converged", "still improving", "no verdict")
-
-
-def test_a_run_that_fits_its_training_set_is_not_sent_far_into_overfitting():
-    overrides = ["launcher=sim", "epochs=400"]
-    command = longer_command(distopt.run(overrides), overrides)
-    assert distopt.compare(distopt.run(shlex.split(command)[2:]))["health"].item() in ("converged", "no verdict")
 
 
 @pytest.mark.parametrize(

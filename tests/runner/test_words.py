@@ -33,8 +33,7 @@ def test_the_end_of_a_run_says_what_its_numbers_are_of(
     run = distopt.run([*SMALL, *overrides, f"output={tmp_path}"])
     told = summary(run)
     assert run.evaluated == what
-    assert f"(of the {what})" in told
-    assert ("server busy" in told) == served == ("from their mean" not in told)
+    assert (f"(of the {what})" in told) == (what != "center")
     assert (run.summary["server_busy"] is not None) == served == ("consensus_distance_final" not in run.summary)
 
 
@@ -43,7 +42,7 @@ def test_the_end_of_a_run_names_the_workers_that_were_lost(tmp_path: Path) -> No
     folder = folders.write(tmp_path / "run", facts=folders.info(**seconds))
     lost = [Event(1437, 3.0, worker, "lost", "its process is gone").row() for worker in (2, 3)]
     pd.DataFrame(lost).to_parquet(folder / "events.parquet")
-    assert "lost        worker 2 at update 1,437, worker 3 at update 1,437" in summary(distopt.load(folder))
+    assert "problem     lost worker 2 at update 1,437, worker 3 at update 1,437" in summary(distopt.load(folder))
 
 
 def test_the_progress_line_says_what_its_number_is_of(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -82,3 +81,13 @@ def test_the_pace_of_a_resumed_run_is_that_since_its_first_commit(monkeypatch, l
         display.update(News([row], [{"update": 13_000, "loss": 3.5}]))
     expected = f"update 13,865/18,865  {left} left  tokens/s 873,813  loss of the center 3.5000"
     assert printed.getvalue().splitlines()[-1] == expected
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("shipped_epochs")
+@pytest.mark.parametrize(("optimizer", "labels"), [("adag", ["staleness"]), ("synchronous", [])])
+def test_a_default_run_shows_result_time_and_any_staleness_without_a_complaint(tmp_path, optimizer, labels):
+    run = distopt.run(f"launcher=sim optimizer={optimizer} output={tmp_path}")
+    _, *lines = summary(run, []).splitlines()
+    assert [line.split()[0] for line in lines] == ["validation", "train", "time", *labels]
+    assert run.info["warnings"] == []

@@ -55,8 +55,8 @@ def test_curves(tmp_path, losses, health):
 def test_a_run_without_a_verdict_gets_its_measured_change_and_no_warning(tmp_path, capsys):
     judge(tmp_path, [2.3, *(0.5 - 0.02 * np.log2(range(1, 9)))])
     run = distopt.load(tmp_path / "run")
-    change = "no verdict: the validation loss went from 0.4536 to 0.44 since update 125; its trend is -0.02 ± "
-    assert describe_health(run).startswith(change)
+    change = "the validation loss went from 0.4536 to 0.44 since update 125; its trend is -0.02 ± "
+    assert diagnose_run(run).evidence.startswith(change)
     assert list_result_warnings(run) == []
     assert longer_command(run, []) is None
     assert distopt.compare(run)["health"].item() == "no verdict"
@@ -129,3 +129,12 @@ def test_an_attack_is_not_blamed_on_the_learning_rate(tmp_path):
     settings = folders.config() | {"attack": {"name": "sign_flip"}}
     run = distopt.load(folders.write(tmp_path / "run", settings=settings, facts=folders.info("diverged")))
     assert describe_health(run).endswith("; compare with attack=none to see whether attack=sign_flip causes that")
+
+
+@pytest.mark.parametrize(
+    ("losses", "is_warned"),
+    [([2.3, 2.0, 1.7, 1.4, 1.1], True), ([2.3, 1.0, 0.5, 0.3, 0.2, 0.15, 0.12, 0.11, 0.1], False)],
+)
+def test_an_improving_run_is_told_to_go_on_only_if_much_is_left_to_gain(tmp_path, losses, is_warned):
+    assert judge(tmp_path, losses) == "still improving"
+    assert diagnose_run(distopt.load(tmp_path / "run")).falls_steeply == is_warned

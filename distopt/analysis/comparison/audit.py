@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from distopt.analysis.budgets import is_undertrained, suggest_longer_sweep
+from distopt.analysis.budgets import suggest_longer_sweep
 from distopt.analysis.comparison.contenders import RELEASE
 from distopt.analysis.comparison.grouping import Group, rank_values
 from distopt.analysis.findings import Finding
@@ -10,6 +10,7 @@ from distopt.analysis.tuning.recovered import stored_audit
 from distopt.errors import listed
 from distopt.runs.health import has_failed
 from distopt.runs.results import Run
+from distopt.runs.unconverged import is_undertrained
 
 
 def audit_group(group: Group) -> Iterator[Finding]:

@@ -35,7 +35,6 @@ from distopt.training import building
 from distopt.training.checks import capacity
 from distopt.training.evaluation.evaluator import Evaluator
 from distopt.training.plan.experiment import Experiment
-from distopt.training.plan.flops import product_rate
 from distopt.training.plan.passes import describe_passes
 from distopt.training.plan.shapes import shapes
 from distopt.training.server.parts import cut, divide, join
@@ -251,7 +250,6 @@ class WorkerService(EvaluatorService):
             "devices": experiment.sizes.devices // self._team.size,
             **self._team.describe([(state.params, state.local) for state in self._loop.idle_states.values()]),
             "threads": int(os.environ.get("PJRT_NPROC", "0")),
-            "product_flops_per_s": product_rate(experiment.sizes.precision),
             **self._loop.client.describe(),
             "peak_memory_bytes": peak_memory(),
             "replica_bytes": tree_bytes(shapes(experiment).params),

@@ -15,6 +15,8 @@ def list_edges(setting: Overrides, tried: Iterable[Overrides], domain: Domain) -
         if span is None or (key, setting[key]) in domain.special:
             continue
         values = [float(other[key]) for other in alike if other.get(key, "null") != "null"]
+        if len(set(values)) == 1:  # it was not searched
+            continue
         for factor, end in ((FIRST, max(values)), (1 / FIRST, min(values))):
             if float(setting[key]) == end and neighbour(setting, key, span, factor, domain.accepts):
                 yield key, factor

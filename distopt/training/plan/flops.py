@@ -8,7 +8,6 @@ from functools import cache
 from typing import Any
 
 import jax
-import jax.numpy as jnp
 import numpy as np
 from jax.extend.core import jaxprs_in_params
 
@@ -113,23 +112,22 @@ def count_product(equation: Any) -> int:
     return 0
 
 
-def product_rate(precision: str = "float32") -> float:
+def product_rate() -> float:
     """Return the operations per second of this process in products of matrices, measured once.
 
     On GPUs products of float32 use TF32 unless `jax_default_matmul_precision` says otherwise, as those of a model do.
     The rate of an eager module's device is not measured, and is 0; so is one whose measurement fails.
     """
     with optional("no rate of matrix products"):
-        return 0.0 if read_other_device() else _measure_products(jax.local_devices()[0], precision)
+        return 0.0 if read_other_device() else _measure_products(jax.local_devices()[0])
     return 0.0
 
 
 @cache
-def _measure_products(device: Any, precision: str) -> float:
+def _measure_products(device: Any) -> float:
     size = SIZE if device.platform == "cpu" else LARGE
     some = np.random.default_rng(0).standard_normal((SIZE, SIZE), np.float32)  # made here: nothing to compile
-    dtype = jnp.bfloat16 if precision == "bf16" else jnp.float32
-    a = jax.device_put(np.resize(some.astype(dtype), (size, size)), device)
+    a = jax.device_put(np.resize(some, (size, size)), device)
     product = jax.jit(lambda a: a @ a)
     product(a).block_until_ready()
     seconds = []

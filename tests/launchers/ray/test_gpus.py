@@ -89,7 +89,7 @@ def test_the_nodes_decide_whether_logical_gpus_are_used(tmp_path, plugin):
         with Launched("run", *words, cwd=tmp_path, JAX_PLATFORMS="", **ACCESS) as launched:
             assert launched.end() == 0, launched.output
     info = distopt.load(tmp_path / "results" / "run").info
-    assert "devices     2 actors on cpu" in launched.output
+    assert "s of training on cpu," in launched.output
     assert info["gpus_per_actor"] == plugin
     *sharing, warning = [each for each in info["warnings"] if "GPU" in each]
     assert len(sharing) == plugin

@@ -102,8 +102,9 @@ def test_each_number_is_tried_on_both_sides_of_its_best_value():
         outer = abs(log2(float(setting["optimizer.learning_rate"]) / 0.7)) + abs(float(setting[MOMENTUM]) - 0.9)
         return 1 + distance(setting, 20, 0.001) + outer
 
-    best, *others = origins = search("optimizer=diloco", seconds, trials=30)
-    assert len(list(list_edges(best, [best, *others[:2]], domain_of("optimizer=diloco")))) == 6
+    best, *_ = origins = search("optimizer=diloco", seconds, trials=30)
+    higher = best.merge({MOMENTUM: 0.95})
+    assert [key for key, _ in list_edges(best, [best, higher], domain_of("optimizer=diloco"))] == [MOMENTUM]
     assert not list(list_edges(best, origins, domain_of("optimizer=diloco")))
 
 

@@ -22,37 +22,31 @@ def distance_figure(configurations: Sequence[Configuration]) -> Figure | None:
     """Draw the cumulative share of commits over ‖θ̃_now − θ̃_pulled‖₂, commits of all seeds together.
 
     A curve starts at the share of commits with distance 0 (no other worker committed in between, as under a barrier).
-    None if all distances are 0.
+    A configuration that has only those is left out; None if all are.
     """
     pooled = [pd.concat([run.commits["distance"] for run in c.runs]).to_numpy(float) for c in configurations]
     pooled = [np.sort(distances[np.isfinite(distances)]) for distances in pooled]
-    if not any((distances > 0).any() for distances in pooled):
+    has_moved = [bool((distances > 0).any()) for distances in pooled]
+    if not any(has_moved):
         return None
-    labels = [c.label + _remark(distances) for c, distances in zip(configurations, pooled, strict=True)]
-    figure = Figure(figsize=(wide(COLUMN), 2.5 + legend_height(labels, COLUMN)), layout="constrained")
+    shown = list(compress(configurations, has_moved))
+    looks = compress(appearance(configurations), has_moved)
+    pooled = list(compress(pooled, has_moved))
+    height = 2.7 + legend_height([c.label for c in shown], COLUMN)
+    figure = Figure(figsize=(wide(COLUMN), height), layout="constrained")
     axes = figure.subplots()
-    for distances, label, (_, shade, mark) in zip(pooled, labels, appearance(configurations), strict=True):
-        look: dict[str, Any] = {"color": shade, "marker": mark, "markevery": 0.15, "label": label}
+    for distances, (configuration, shade, mark) in zip(pooled, looks, strict=True):
+        look: dict[str, Any] = {"color": shade, "marker": mark, "markevery": 0.15, "label": configuration.label}
         moved = distances[distances > 0]
-        if moved.size:
-            shares = 1 - np.arange(moved.size)[::-1] / distances.size
-            some = np.unique(np.linspace(0, moved.size - 1, POINTS).astype(int))
-            axes.step(moved[some], shares[some], where="post", **look)
-        else:
-            axes.plot([], [], **look)
-    stable = [distances for distances in compress(pooled, mark_stable(configurations)) if (distances > 0).any()]
-    _scale(axes, stable or pooled)  # an unstable run may leave the figure
-    axes.set(xlabel="distance ‖now − pulled‖₂", ylabel="fraction of commits", ylim=(0, 1.03))
+        shares = 1 - np.arange(moved.size)[::-1] / distances.size
+        some = np.unique(np.linspace(0, moved.size - 1, POINTS).astype(int))
+        axes.step(moved[some], shares[some], where="post", **look)
+    _scale(axes, list(compress(pooled, mark_stable(shown))) or pooled)  # an unstable run may leave the figure
+    axes.set_xlabel("how far the global model moved while\na worker computed its result (L2 norm)")
+    axes.set(ylabel="cumulative share of results", ylim=(0, 1.03))
     add_legend(figure, list_entries(axes))
-    add_caption(figure, configurations)
+    add_caption(figure, shown)
     return figure
-
-
-def _remark(distances: np.ndarray) -> str:
-    """Return why a configuration has no curve, if it has none."""
-    if (distances > 0).any():
-        return ""
-    return " (always\N{NO-BREAK SPACE}0)" if distances.size else " (no\N{NO-BREAK SPACE}commits)"
 
 
 def _scale(axes: Axes, pooled: Sequence[np.ndarray]) -> None:

@@ -22,7 +22,7 @@ from distopt.report.figures.style import (
     wrap,
 )
 
-COLUMNS = ("scale_mean", "scale_q05", "scale_min")
+COLUMNS = {"scale_mean": "mean over the weights", "scale_q05": "5 % quantile", "scale_min": "minimum"}
 BINS = 60
 
 
@@ -45,8 +45,7 @@ def factors_figure(configurations: Sequence[Configuration]) -> Figure | None:
         binned = quantiles(pd.concat([run.commits for run in configuration.runs if _factors(run.commits)]))
         axes.fill_between(binned.index, binned["low"], binned["high"], color=shade, alpha=0.2, linewidth=0)
         for column, line in zip(COLUMNS, ("-", "--", ":"), strict=True):
-            label = {"scale_mean": "mean", "scale_q05": "5 % quantile", "scale_min": "minimum"}[column]
-            axes.plot(binned.index, binned[column], line, color=shade, label=label)
+            axes.plot(binned.index, binned[column], line, color=shade, label=COLUMNS[column])
         axes.set_title(title, loc="left")
         axes.set(ylim=(-0.03, 1.03), xlim=(0, None))
         axes.xaxis.set_major_locator(MaxNLocator(5))
@@ -55,9 +54,9 @@ def factors_figure(configurations: Sequence[Configuration]) -> Figure | None:
     for axes in panels[max(0, len(shown) - columns) : len(shown)]:
         axes.set_xlabel(x_label("time", shown[0][0].runs))
         axes.xaxis.set_tick_params(labelbottom=True)
-    figure.supylabel("scaling factor over weights", fontsize=8)
+    figure.supylabel("share of a worker's change\nthat the server applies", fontsize=8)
     add_legend(figure, list_entries(panels[0]))
-    add_caption(figure, configurations, "shade: 5–95 % of commits' means")
+    add_caption(figure, [look[0] for look in shown], "shade: 5–95 % of the means")
     return figure
 
 

@@ -57,11 +57,11 @@ def profile_figure(found: Profiles, configurations: Sequence[Configuration], cos
     axes.set_xscale("log", base=2)
     label_logarithmic(axes.xaxis, [1, 1.5, 2, 3, 4])
     axes.set(
-        xlabel=f"{COSTS[cost].noun} to hold, relative to the {'fastest' if cost == TIME else 'least'}",
-        ylabel="fraction of workloads",
+        xlabel=f"{COSTS[cost].noun} to the target, over the best method's",
+        ylabel="share of workloads within that ratio",
         ylim=(-0.03, 1.03),
     )
     with knowing(labels):
         add_legend(figure, list_entries(axes))
-    add_caption(figure, configurations, f"{len(found.costs)} workloads; in brackets: score")
+    add_caption(figure, configurations, f"{len(found.costs)} workloads; higher is better; in brackets: mean height")
     return figure

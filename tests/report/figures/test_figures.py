@@ -228,7 +228,7 @@ def test_distance_is_a_cumulative_share(tmp_path):
 
 
 @pytest.mark.slow
-def test_remarks_in_a_legend_take_nothing_from_the_panel(tmp_path):
+def test_the_legend_of_distances_lists_only_the_lines_that_are_drawn(tmp_path):
     for i, name in enumerate(("adag", "averaging", "dana", "dcasgd", "downpour", "dynsgd", "easgd", "synchronous")):
         rows = folders.commits()
         folders.write(tmp_path / name, settings=folders.config(name), commit_rows=rows.assign(distance=1.0 - i % 2))
@@ -236,6 +236,7 @@ def test_remarks_in_a_legend_take_nothing_from_the_panel(tmp_path):
         figure = distance_figure(group([load(folder) for folder in tmp_path.iterdir()])[0].configurations)
         figure.draw_without_rendering()
     assert figure.axes[0].get_position().height * figure.get_figheight() > 1.5
+    assert len(figure.legends[0].get_texts()) == len(figure.axes[0].lines) == 4
 
 
 @pytest.mark.slow
@@ -292,7 +293,7 @@ def test_factors_over_time(tmp_path):
     scaled = commits.assign(scale_mean=0.9, scale_q05=np.linspace(0.2, 0.8, 120), scale_min=0.1)
     figure = factors_figure(configurations(tmp_path / "some", commit_rows=scaled))
     assert len(figure.axes) == 2
-    assert [line.get_label() for line in figure.axes[0].lines] == ["mean", "5 % quantile", "minimum"]
+    assert [line.get_label() for line in figure.axes[0].lines] == ["mean over the weights", "5 % quantile", "minimum"]
     assert figure.axes[0].get_xlabel() == "simulated time (s)"
     binned = quantiles(scaled, bins=4)
     assert binned["scale_min"].tolist() == [0.1] * 4

@@ -129,7 +129,7 @@ def test_of_many_contenders_the_overview_has_the_best(tmp_path):
 
 @pytest.mark.slow
 def test_any_heading_is_renamed_by_its_text(swept):
-    labels = {"Local SGD": "Ours", "fraction of workloads": "Share"}
+    labels = {"Local SGD": "Ours", "share of workloads within that ratio": "Share"}
     figure = distopt.plot(swept, names="profile", labels=labels)["profile"]
     assert (figure.axes[0].get_ylabel(), read_legend(figure)[1][:4]) == ("Share", "Ours")
     with pytest.raises(ResultsError, match="--label fraction: no such"):

@@ -86,7 +86,6 @@ def test_a_metric_that_vanishes_is_logarithmic_down_to_its_last_value_above_0(br
     loaded, _ = load_all([folders.near_optimum(tmp_path / "near")])
     shown, wrong = show(browser, write_page(compare_runs(loaded), [], tmp_path))
     shown.locator("#metric").select_option("validation suboptimality")
-    shown.locator("#overview").uncheck()
     axis = shown.evaluate("document.querySelector('#chart').layout.yaxis")
     shown.close()
     assert (axis["type"], wrong) == ("log", [])
@@ -115,14 +114,15 @@ def test_logarithmic_axes_have_three_labels(browser, tmp_path, times, losses):
 
 
 @pytest.mark.slow
-def test_the_page_opens_with_the_axes_of_the_overview(browser, tmp_path):
+def test_the_chart_takes_the_axes_of_the_first_figure_only_on_request(browser, tmp_path):
     runs = folders.sweep(tmp_path / "runs", ("agn", "adag"))
     exploding = folders.evals().assign(loss=np.geomspace(2.3, 1e6, 100))
     folders.write(runs / "unstable", settings=folders.config("downpour"), eval_rows=exploding)
     shown, wrong = show(browser, write_page(compare_runs(load_all([runs])[0]), [], tmp_path))
-    accuracy, loss = (shown.evaluate(f"document.querySelector('{id}').layout") for id in ("#chart", "#loss"))
-    shown.locator("#overview").uncheck()
     expect(shown.locator("#loss")).to_be_hidden()
+    shown.locator("#overview").check()
+    expect(shown.locator("#loss")).to_be_visible()
+    accuracy, loss = (shown.evaluate(f"document.querySelector('{id}').layout") for id in ("#chart", "#loss"))
     shown.close()
     figure = distopt.plot(runs, names="overview")["overview"]
     assert (accuracy["xaxis"]["type"], wrong) == ("log", [])

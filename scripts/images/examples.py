@@ -38,7 +38,8 @@ class Example(NamedTuple):
 
 
 EXAMPLES = {
-    "overview": Example("../README", "tun", "tuning/plots/tuning.png"),
+    "gap": Example("../README", "tune", "tuning/plots/gap.png"),
+    "overview": Example("tuning", "ethernet_10g,wan optimizer=sequential", "tuning/plots/tuning.png"),
     "comparison": Example("quickstart", "results/wan", "paper/convergence_time.png"),
     "report": Example("quickstart", "results/wan", "wan.html"),
     "clients": Example("federated", "results/clients", "results/clients/plots/clients.png"),

@@ -13,6 +13,7 @@ import distopt
 from distopt.cli import main
 from distopt.config import compose, validate
 from distopt.launchers import disk
+from distopt.launchers.ray import disk as disk_on_ray
 from distopt.launchers.ray.control import snapshots
 from distopt.launchers.ray.transport import shared_memory
 from distopt.launchers.ray.worker_loop import WorkerLoop
@@ -61,7 +62,7 @@ def peaks(tmp_path, monkeypatch):
     monkeypatch.setattr(scratch, "FILE", 4 * PARAMETERS)
     for module, name in [(scratch, "IN_MEMORY"), (shared_memory, "SPILLED"), (snapshots, "SNAPSHOT_MEMORY")]:
         monkeypatch.setattr(module, name, 0)
-    monkeypatch.setattr(disk, "SNAPSHOT_MEMORY", 0)
+    monkeypatch.setattr(disk_on_ray, "SNAPSHOT_MEMORY", 0)
     return measured
 
 

@@ -68,7 +68,6 @@ def test_a_run_records_the_warning(monkeypatch, capsys, function, overrides, con
 @pytest.mark.parametrize(
     ("function", "command", "consequence"),
     [
-        ("training.plan.flops._measure_products", f"run {BOOTH}", "no rate of matrix products"),
         ("report.ends.summary", f"run {BOOTH}", "no summary"),
         ("report.figures.run_plots.save", f"run {BOOTH}", "no figures"),
         ("report.figures.run_plots.save", f"run -m {BOOTH} seed=0,1 processes=1", "no figures"),

@@ -84,7 +84,7 @@ def test_added_runs_draw_no_more_samples_than_the_searches(samples):
 
 
 def test_given_final_seeds_stay_exact():
-    given, default = (read_settings(Overrides.parse(words))[0] for words in ("final_seeds=6", ""))
+    given, default = (read_settings(Overrides.parse(words))[0] for words in ("final_seeds=3", ""))
     assert (given.identity, given.adds_seeds, default.adds_seeds) == (default.identity, False, True)
     (searches,) = decide({"a": [10] * 48, "b": repeat(SWING, 12.5)}, adds_seeds=False)
     assert count_seeds(searches) == {"a": 6, "b": 6}

@@ -67,6 +67,28 @@ def test_a_plateau_of_too_high_rates_is_left_although_it_beats_the_untrained_mod
     assert float(search.choice[RATE]) == pytest.approx(3e-5, rel=0.2)
 
 
+def test_one_hopeless_trial_does_not_hide_the_lower_rates():
+    def score_chaos(setting, _):
+        rate = float(setting[RATE])
+        if rate < 1e-4:
+            return score_loss(2 + 0.1 * abs(log(rate / 3e-5)))
+        return score_loss(inf if rate < 5e-4 else 3 + 0.1 * (rate != 0.001))
+
+    search, _ = run_search(domain_of(SYNCHRONOUS), score_chaos, GOAL, **DEFAULTS)
+    assert float(search.choice[RATE]) < 1e-4
+
+
+def test_the_second_start_is_found_if_it_wins_only_at_lower_rates():
+    def score_clipping(setting, _):
+        rate = float(setting[RATE])
+        if "local.clip_norm" in setting:
+            return score_loss(1.5 + 0.3 * log(rate / 0.004) ** 2)
+        return score_loss(2 + 0.05 * log(rate / 0.064) ** 2)
+
+    search, _ = run_search(domain_of(SYNCHRONOUS, is_whole=True), score_clipping, GOAL, **DEFAULTS)
+    assert score_clipping(search.choice, 0).value < 1.6
+
+
 @pytest.mark.parametrize(
     ("runner_up", "second_seeds", "repeated", "chosen"),
     [

@@ -18,6 +18,7 @@ from distopt.settings import flat
 
 UPDATES = 1_500  # that small models need at usual learning rates, however few samples an epoch has
 USUAL, LEAST = 10, 3  # factors of the budget: for a cheap run, and for an expensive one
+FITTED = 0.1  # share of its first training loss below which a run is too near overfitting for the usual factor
 CHEAP = 1e12  # floating-point operations of a run: about a minute on one core
 
 
@@ -61,7 +62,10 @@ def _factor(run: Run) -> int:
     flops = (run.info.get("step_flops") or 1) * max(1, int(run.commits["steps"].sum()))
     needed = UPDATES / run.summary["updates"]
     _, loss = curve(run.columns, "loss", "train", "updates")
+    usual = USUAL
     if loss.size and 0 < loss[-1] < loss[0]:  # a method that gains much in few updates would overfit in so many
         needed = min(needed, USUAL / math.log(loss[0] / loss[-1]))
-    factor = max(LEAST, min(max(USUAL, needed), CHEAP / flops))
+        if loss[-1] < FITTED * loss[0]:
+            usual = LEAST
+    factor = max(LEAST, min(max(usual, needed), CHEAP / flops))
     return int(round(factor, -math.floor(math.log10(factor))))

@@ -60,7 +60,7 @@ def tabulate_contenders(record: Record, details: Mapping[str, Mapping[str, Any]]
     for label in dict.fromkeys([*(place.name for place in standings.places), *details]):
         place = standings.find_place(label)
         time = place.estimate.interval if place else UNKNOWN
-        speedup = _compute_speedup(place, record, budget_s)
+        speedup = compute_speedup(place, standings, budget_s)
         rows.append({"optimizer": label, **time.columns(TIME), **speedup, **details[label]})
     of_method = next(row for row in rows if row["optimizer"] != ONE_WORKER_LABEL)  # which has all columns
     table = pd.DataFrame(rows, columns=list(of_method))
@@ -73,9 +73,10 @@ def select_methods(contenders: pd.DataFrame) -> pd.DataFrame:
     return contenders[contenders["optimizer"] != ONE_WORKER_LABEL].reset_index(drop=True)
 
 
-def _compute_speedup(place: Place | None, record: Record, budget_s: float) -> dict[str, float]:
+def compute_speedup(place: Place | None, standings: Standings, budget_s: float = np.nan) -> dict[str, float]:
+    """Return the columns of a speed-up over one worker; only a bound if that has missed the target in `budget_s`."""
     speedup, bound = UNKNOWN, np.nan
-    alone = record.standings.find_place(ONE_WORKER_LABEL)
+    alone = standings.find_place(ONE_WORKER_LABEL)
     if place and alone and 0 < place.estimate.interval.value < np.inf:
         if place is alone:
             speedup = UNKNOWN._replace(value=1.0)
@@ -105,11 +106,19 @@ def judge_gain(standings: Standings, *, is_short_proxy: bool = False) -> list[Fi
     return [Finding("gain", None, words)]
 
 
+def find_overtakers(easier: pd.DataFrame, best: str) -> dict[float, str]:
+    """Return for each easier target the method that is clearly faster there than the best one, if any is."""
+    overtakers = {}
+    for _, rows in easier.groupby("target", sort=False):
+        if overtaker := find_overtaker(rank_tabulated(rows["optimizer"], rows[TIME]), best):
+            overtakers[rows["target"].iloc[0]] = overtaker
+    return overtakers
+
+
 def compare_leaders(easier: pd.DataFrame, best: str) -> Iterator[Finding]:
     """Yield a finding for each method that is clearly faster than the best one at an easier target."""
     targets: dict[str, list[str]] = {}
-    for target, rows in easier.groupby("target", sort=False):
-        if overtaker := find_overtaker(rank_tabulated(rows["optimizer"], rows[TIME]), best):
-            targets.setdefault(overtaker, []).append(f"{target:g}")
+    for target, overtaker in find_overtakers(easier, best).items():
+        targets.setdefault(overtaker, []).append(f"{target:g}")
     for label, own in targets.items():
         yield Finding("order", label, f"it is the fastest method with an easier target ({listed(own)})")

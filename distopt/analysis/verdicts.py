@@ -68,6 +68,17 @@ def judge_differences(differences: Array, luck: float, margin: float, lead: floa
     return gap
 
 
+def bound_differences(differences: Array, luck: float) -> Interval:
+    """Return the mean of some differences, and the true gaps that `judge_differences` does not rule out.
+
+    The rival is behind exactly if the interval lies above 0. There is none with too few seeds.
+    """
+    mean = float(differences.mean())
+    if differences.size < FEWEST:
+        return UNKNOWN._replace(value=mean)
+    return Interval(mean, looks.find_limit(differences) - luck, luck - looks.find_limit(-differences))
+
+
 def judge_few_differences(differences: Array, luck: float, least_noise: float) -> Gap:
     """Return the verdict on too few seeds for `judge_differences`: behind, if the gap is far beyond their noise."""
     is_behind = looks.compute_early_p_value(differences, luck, least_noise) <= looks.EARLY_LEVEL

@@ -40,3 +40,12 @@ def compute_p_value(differences: Array, limit: float) -> float:
 def exceeds(differences: Array, limit: float) -> bool:
     """Return whether the center of differences is significantly above a limit."""
     return compute_p_value(differences, limit) <= LEVEL
+
+
+def find_limit(differences: Array) -> float:
+    """Return the limit up to which `exceeds` holds, for `FEWEST` differences or more."""
+
+    def sign(limit: float) -> int:
+        return -1 if exceeds(differences, limit) else 1
+
+    return float(scipy.optimize.bisect(sign, differences.min() - 1, differences.max() + 1))

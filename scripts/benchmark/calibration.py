@@ -8,8 +8,7 @@ import pandas as pd
 
 from distopt.advice.benchmark_analysis import verdict
 from distopt.advice.benchmark_analysis.searches import Searched
-from distopt.advice.benchmark_analysis.verdict import Grid
-from distopt.advice.gains import FASTER, Gain
+from distopt.advice.benchmark_analysis.verdict import FASTER, Gain, Grid
 from distopt.analysis.names import ONE_WORKER_LABEL
 
 NEW = "new method"

@@ -60,12 +60,12 @@ def select_defenders(benchmark: Benchmark, baselines: Sequence[Searched]) -> lis
 
 def time_searches(benchmark: Benchmark, searches: Sequence[Searched]) -> dict[Condition, Timed]:
     """Return a method's median steps under each condition in which it reaches the target, with its fastest setting."""
-    (by_search,) = speedups.collect_crossings(searches, searches[0].problem.target).values()
+    label, crossings = searches[0].optimizer, speedups.collect_crossings(searches, searches[0].problem.target)
     timed = {}
     for cluster, (index, ratio) in product(benchmark.clusters, enumerate(benchmark.ratios)):
-        choices = [speedups.choose_setting(settings, cluster, index) for settings in by_search]
-        steps = float(np.median(speedups.stack_times(choices, max(len(choice.times) for choice in choices))))
-        fastest = min(choices, key=lambda choice: choice.steps).crossings
+        choices = speedups.choose_settings(crossings, cluster, index)
+        steps = float(np.median(speedups.collect_times(choices)[label].seconds))
+        fastest = min(choices[label], key=lambda choice: choice.steps).crossings
         if fastest and np.isfinite(steps):
             setting = Overrides.parse(fastest.result.setting).select("optimizer", "local")
             timed[Condition(cluster, ratio)] = Timed(setting, steps)

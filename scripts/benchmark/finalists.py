@@ -12,7 +12,8 @@ from distopt.advice.benchmark.protocol import Entry
 from distopt.advice.benchmark.request import Request
 from distopt.advice.benchmark.stored import read_search
 from distopt.advice.benchmark_analysis import speedups
-from distopt.advice.benchmark_analysis.searches import RETIMED, Searched
+from distopt.advice.benchmark_analysis.searches import Searched
+from distopt.advice.result import RETIMED
 from distopt.advice.search.baseline import LABEL
 from distopt.advice.search.measure import FRESH
 from distopt.analysis.tuning.tuned import SEARCHES

@@ -160,7 +160,7 @@ def _describe_calibration(request: Request, names: Names) -> Iterator[str]:
     yield (
         "**The smallest gain that is detected.** The stored runs of each class's leader are sped up by a factor, and "
         "entered against all baselines. They are called faster from the factor in the fourth column. The last column "
-        "is the gain over the best baselines that is detected in four of five cases, a median of the runs above.\n"
+        "is the detectable gain over the best baselines, as a median of the runs above.\n"
     )
     yield render(_name_column(calibration.tabulate_power(baselines, grid), "leader", names), "markdown")
     against_all = [*calibration.list_false_alarms(baselines, grid, head_to_head=False)]
@@ -178,8 +178,9 @@ def _describe_controls(controls: pd.DataFrame, names: Names) -> Iterator[str]:
     yield "## Controls\n"
     yield (
         "Each control has one search on the first workload. Its score over the baseline that it wraps is the geometric "
-        "mean of its gains in the default conditions [95 % interval]. The three placebos must stay within a factor of "
-        f"{TOLERANCE}, a second gradient must cost time, and int8 must gain at ratios from 30 on.\n"
+        "mean of its gains in the default conditions. The three placebos must stay within the allowance, a factor "
+        f"of {TOLERANCE:g}, below which six runs never win. A second gradient must cost time, and int8 must gain at "
+        "ratios from 30 on.\n"
     )
     shown = controls.assign(passed=controls["passed"].map({True: "yes", False: "no"}))
     yield render(_name_column(shown, "baseline", names), "markdown")

@@ -11,12 +11,13 @@ from typing import Any, NamedTuple
 from distopt.advice.benchmark import schedule
 from distopt.advice.benchmark.request import Request
 from distopt.advice.benchmark_analysis import verdict
+from distopt.analysis.evidence import LUCK
 from distopt.config.request import parse_request
 from distopt.runner.display import Terminal
 from distopt.schema.overrides import Overrides
 
 RULES, COPY = Path(__file__).with_name("placebo_rules.py"), Path(__file__).with_name("local_sgd.py")
-TOLERANCE = 1.25  # the factor by which a placebo may differ from its baseline
+TOLERANCE = math.exp(LUCK)  # the factor by which a placebo may differ from its baseline; it cannot win with less
 
 
 class Control(NamedTuple):
@@ -62,7 +63,7 @@ def measure_controls(request: Request) -> list[dict[str, Any]]:
     for control, searched in zip(CONTROLS, entered, strict=True):
         rivals = [baseline for baseline in baselines if baseline.optimizer == control.baseline]
         duels = [duel for duel in verdict.list_duels([searched], rivals, grid) if duel.ratio >= control.from_ratio]
-        score = verdict.compute_score(duels)
-        row = {"control": control.name, "baseline": control.baseline, **score.interval.columns("score")}
-        rows.append(row | {"verdict": score.verdict, "passed": control.least < score.interval.value < control.most})
+        score = verdict.compute_score(duels).interval.value
+        has_passed = control.least < score < control.most
+        rows.append({"control": control.name, "baseline": control.baseline, "score": score, "passed": has_passed})
     return rows

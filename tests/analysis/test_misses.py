@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from distopt.advice.benchmark_analysis.verdict import compute_logarithms
+from distopt.advice.benchmark_analysis.speedups import Choice, collect_times
 from distopt.analysis.comparison.compare import compare_runs
 from distopt.analysis.comparison.sources import gather
 from distopt.analysis.evidence import Times
@@ -22,7 +22,8 @@ def test_without_a_budget_a_miss_counts_as_twice_the_slowest_run():
     by_bytes = TIME._replace(axis="bytes")
     rival, leader = (collect_scores([search("a", *costs)], by_bytes) for costs in (RIVAL, LEADER))
     assert read_ratios(rival, leader) == pytest.approx([3, 2, 8])
-    assert np.exp(-compute_logarithms(np.array([LEADER]), np.array([RIVAL]))[0]) == pytest.approx([3, 2, 8])
+    times = collect_times({"rival": [Choice(RIVAL, None)], "leader": [Choice(LEADER, None)]})
+    assert read_ratios(times["rival"], times["leader"]) == pytest.approx([3, 2, 8])
 
 
 def test_in_a_tuning_for_time_a_miss_counts_as_two_budgets():

@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from distopt.advice.benchmark_analysis.speedups import Choice, _name_standings
+from distopt.advice.benchmark_analysis.speedups import Choice, collect_times
 from distopt.analysis.evidence import Times
 from distopt.analysis.tuning.contest import rank_searches
 from distopt.analysis.tuning.pools import rank_pooled
@@ -20,9 +20,12 @@ def judge_searches(leader, rival):
     searches = [search("a", *leader), search("b", *rival)]
     studied = result("w", WAN, {"a": (1,), "b": (1,)})
     studied.searches[:] = searches
-    tabulated = _name_standings({"a": [Choice(list(leader), None)], "b": [Choice(list(rival), None)]})
+    tabulated = collect_times({"a": [Choice(list(leader), None)], "b": [Choice(list(rival), None)]})
     ranked = rank_searches(searches, TIME), rank_pooled([studied])
-    return {*(standings.find_place("b").gap.verdict for standings in ranked), tabulated["b"]}
+    return {
+        *(standings.find_place("b").gap.verdict for standings in ranked),
+        tabulated["b"].compare(tabulated["a"]).verdict,
+    }
 
 
 @pytest.mark.parametrize(

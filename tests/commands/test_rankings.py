@@ -12,7 +12,6 @@ import pandas as pd
 import pytest
 
 import distopt
-from distopt.advice.benchmark import conditions
 from distopt.cli import COMMANDS
 from distopt.config import compose, fingerprint, validate
 from distopt.runs.results import load_all
@@ -63,7 +62,7 @@ def write_activation(version):
 @pytest.fixture(autouse=True)
 def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(conditions, "COMMITS", 40)
+    monkeypatch.setattr("distopt.advice.search.timing.PACE_COMMITS", 40)
     for version in (1, 2):
         Path(f"v{version}.py").write_text(METHOD.format(version))
     Path("net.py").write_text(MODEL)

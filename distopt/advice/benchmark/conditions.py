@@ -5,32 +5,29 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-import numpy as np
 from rich.console import Console
 
 from distopt.advice.benchmark.definition import Benchmark
-from distopt.advice.benchmark_analysis.searches import RETIMED, TRAINED, LearningCurve, Result
+from distopt.advice.benchmark_analysis.searches import TRAINED, Result
+from distopt.advice.curves import LearningCurve, read_curve
+from distopt.advice.result import RETIMED
 from distopt.advice.search import crossover, ladder
 from distopt.advice.search.candidates import Candidate
 from distopt.advice.search.ladder import Rung
 from distopt.advice.search.plan import Plan
-from distopt.advice.search.timing import Network, Timing
+from distopt.advice.search.timing import ENDLESS, Network, Timing
 from distopt.analysis.goal import Goal, Score
 from distopt.analysis.repeat import repeat_median_run
 from distopt.config import validate
 from distopt.errors import ConfigError
 from distopt.launchers.workload import cluster
-from distopt.metrics.convergence import curve
 from distopt.runner.progress import current_progress
-from distopt.runs import results
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.scoring import Scorer
 from distopt.search.tuning.search import Search, Task
 from distopt.training.plan.experiment import Experiment
 from distopt.training.plan.step_time import step_seconds
 
-COMMITS = 4000  # that are simulated for a pace; with 16 workers and stragglers, its standard error is 4 % at most
-ENDLESS = 1e9  # updates, over which the first ones do not count
 BYTES = 4  # of a parameter
 GAIN = 1.1  # the estimated speed-up over a method's re-timed windows from which another window is trained
 
@@ -65,31 +62,18 @@ def compute_paces(benchmark: Benchmark, plan: Plan, setting: Overrides) -> dict[
             for ratio in benchmark.ratios:
                 network = compute_network(candidate.exchanges.timings[0].experiment, ratio)
                 timing = candidate.retimed([0], network, crossover.COMMITS).timing
-                paces[Condition(name, ratio)] = Pace(_count_steps(timing), candidate, timing)
+                paces[Condition(name, ratio)] = Pace(float(f"{timing.compute_pace():.4g}"), candidate, timing)
     return paces
 
 
-def _count_steps(timing: Timing) -> float:
-    load = timing.load
-    if not (timing.model.trace or timing.experiment.config["clients"]["epochs"]):  # whose steps are given
-        timing = timing._replace(load=load._replace(steps=np.full(load.workers, COMMITS * load.window)))
-    return float(f"{timing.seconds(ENDLESS, 0, COMMITS) / ENDLESS / timing.model.plain_step_s:.4g}")
-
-
 def read_curves(goal: Goal, runs: Sequence[Score], step_s: float | None = None) -> list[LearningCurve]:
-    """Return the curves of runs over updates, or with `step_s` over time in steps. One that failed has no points."""
+    """Return the curves of runs as they are stored: rounded, and over updates or with `step_s` over time in steps."""
     curves = []
     for score in runs:
-        if score.folder is None:
-            curves.append(LearningCurve(-1, [], []))
-            continue
-        run = results.load(score.folder)
-        x, y = curve(run.columns, goal.metric.name, goal.split, "time" if step_s else "updates")
-        kept = np.isfinite(y) & (x > 0)
-        if score.ending == "failed":  # a target that it met before it diverged has not held
-            kept[:] = False
-        positions = [float(f"{time_s / step_s:.4g}") for time_s in x[kept]] if step_s else [*map(int, x[kept])]
-        curves.append(LearningCurve(run.config["seed"], positions, [_round_value(goal, value) for value in y[kept]]))
+        curve = read_curve(goal, score, "time" if step_s else "updates")
+        x, y = (values[curve.points.x > 0] for values in curve.points)
+        positions = [float(f"{time_s / step_s:.4g}") for time_s in x] if step_s else [*map(int, x)]
+        curves.append(curve._replace(x=positions, y=[_round_value(goal, value) for value in y]))
     return curves
 
 

@@ -7,7 +7,8 @@ from typing import Any
 from urllib.parse import quote
 
 from distopt.advice.benchmark.definition import Benchmark
-from distopt.advice.benchmark_analysis.searches import Attempt, LearningCurve, Problem, Result, Searched
+from distopt.advice.benchmark_analysis.searches import Attempt, Problem, Result, Searched
+from distopt.advice.curves import LearningCurve
 from distopt.analysis.labels import Label, find_label
 from distopt.errors import ConfigError, ResultsError
 from distopt.migrations.benchmarks import upgrade_baseline

@@ -3,15 +3,12 @@
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-import numpy as np
-
-from distopt.analysis.goal import HOLD
-from distopt.metrics.convergence import Curve, to_hold
+from distopt.advice.curves import LearningCurve
 from distopt.records import Better
 from distopt.schema.overrides import NO_OVERRIDES, Overrides
 from distopt.schema.run import RELEASE
 
-RETIMED, TRAINED = "re-timed", "trained"
+TRAINED = "trained"  # the basis of a setting that cannot be re-timed
 ONE_WORKER = Overrides({"optimizer": "sequential"})
 SYNCHRONOUS = Overrides({"optimizer": "synchronous"})
 Paces = Mapping[str, Sequence[float | None]]  # by cluster, and in the order of the ratios; None: not known there
@@ -35,18 +32,6 @@ class Problem(NamedTuple):
     def describe_goal(self, target: float) -> str:
         """Return a target in words."""
         return f"{self.metric} {'<=' if self.better == 'lower' else '>='} {target:g}"
-
-
-class LearningCurve(NamedTuple):
-    """The metric of one run, over its updates; or over its time in steps, if it was trained under a condition."""
-
-    seed: int
-    x: Sequence[float]
-    y: Sequence[float]
-
-    def find_crossing(self, target: float, better: Better) -> float:
-        """Return the `x` from which a target holds; infinite if it never does."""
-        return to_hold(Curve(np.array(self.x, float), np.array(self.y, float)), target, HOLD, better)
 
 
 class Result(NamedTuple):

@@ -1,21 +1,20 @@
 """Speed-ups over one worker under each condition, for any target that the stored curves contain."""
 
 from collections.abc import Mapping, Sequence
-from itertools import product
+from itertools import chain, product
 from typing import Any, NamedTuple
 
 import numpy as np
 import pandas as pd
 
 from distopt.advice.benchmark_analysis.searches import SYNCHRONOUS, TRAINED, Problem, Result, Searched
-from distopt.analysis.easier import choose_targets
+from distopt.advice.curves import choose_easier_targets
+from distopt.advice.result import MISSED, compute_speedup
 from distopt.analysis.evidence import Times
 from distopt.analysis.names import ONE_WORKER_LABEL
-from distopt.analysis.standings import ANY_TIME, Entry, rank
+from distopt.analysis.standings import ANY_TIME, Entry, Place, Standings, rank
 from distopt.analysis.verdicts import Verdict
 from distopt.errors import ConfigError
-from distopt.metrics.convergence import Curve
-from distopt.metrics.statistics import UNKNOWN, Array, median_ratio_interval
 
 
 class Crossings(NamedTuple):
@@ -54,16 +53,9 @@ def require_easier(problem: Problem, targets: Sequence[float]) -> None:
 
 def list_easier_targets(searches: Sequence[Searched]) -> list[float]:
     """Return some values that one worker's median run on a workload passed on its way, the hardest first."""
-    problem = searches[0].problem
-    curves = [
-        curve for searched in searches if searched.optimizer == ONE_WORKER_LABEL for curve in searched.results[0].curves
-    ]
-    crossings = [curve.find_crossing(problem.target, problem.better) for curve in curves]
-    median = int(np.argsort(crossings, kind="stable")[len(curves) // 2])
-    x, y = np.array(curves[median].x, float), np.array(curves[median].y, float)
-    if not x.size:
-        return []
-    return choose_targets(Curve(x, y), min(crossings[median], x[-1]), problem.target, problem.sign)
+    alone = [searched.results[0] for searched in searches if searched.optimizer == ONE_WORKER_LABEL]
+    curves = [curve for result in alone for curve in result.curves]
+    return choose_easier_targets(curves, searches[0].problem.target, searches[0].problem.better)
 
 
 def tabulate_speedups(
@@ -71,31 +63,37 @@ def tabulate_speedups(
 ) -> pd.DataFrame:
     """Return a row per method and condition, from the searches on one workload, among them those of one worker.
 
-    A method's time is the median over the runs of each search's fastest setting under that condition.
+    Each condition is ranked as an advice is. A method has the runs of each search's fastest setting there.
     """
     rows, crossings = [], collect_crossings(searches, target)
     for cluster, (index, ratio) in product(clusters, enumerate(ratios)):
         choices = choose_settings(crossings, cluster, index)
-        for label, standing in _name_standings(choices).items():
+        standings = rank(ANY_TIME, [Entry(label, times) for label, times in collect_times(choices).items()])
+        places = {place.name: place for place in standings.places}
+        for label, by_search in choices.items():
             about = {"optimizer": label, "workload": searches[0].workload, "cluster": cluster, "ratio": ratio}
-            columns = _describe_choices(choices[label], choices[ONE_WORKER_LABEL])
-            rows.append(about | {"target": target} | columns | {"standing": standing})
+            columns = _describe_time(places[label], standings) | _describe_setting(by_search, places[label])
+            rows.append(about | {"target": target} | columns | {"standing": _name_standing(places[label])})
     return pd.DataFrame(rows)
 
 
-def _name_standings(choices: Mapping[str, Sequence[Choice]]) -> dict[str, str]:
-    """Return each method's standing under one condition. A method that lacks a search is paired on the others."""
-    runs = max(len(choice.times) for own in choices.values() for choice in own)
-    entries = []
+def collect_times(choices: Mapping[str, Sequence[Choice]]) -> dict[str, Times]:
+    """Return each method's times under one condition, with all its searches as one, paired by search and seed.
+
+    A search that missed has one run, and counts as much as any other.
+    """
+    runs = max(len(choice.times) for choice in chain(*choices.values()))
+    times = {}
     for label, by_search in choices.items():
-        times = stack_times(by_search, runs).ravel()
-        by_run = dict(enumerate(times))
-        entries.append(Entry(label, Times([by_run])))
-    standings = dict.fromkeys(choices, str(Verdict.BEHIND))  # as a miss is
-    for place in rank(ANY_TIME, entries).places:
-        if place.estimate.can_lead:
-            standings[place.name] = "leads" if place.is_leader else str(place.gap.verdict)
-    return standings
+        in_order = np.concatenate([np.resize(choice.times, runs) for choice in by_search])
+        times[label] = Times([dict(enumerate(in_order.tolist()))])
+    return times
+
+
+def _name_standing(place: Place) -> str:
+    if not place.estimate.can_lead:
+        return str(Verdict.BEHIND)
+    return "leads" if place.is_leader else str(place.gap.verdict)
 
 
 def compute_step_saving(baselines: Sequence[Searched], target: float) -> float:
@@ -132,11 +130,6 @@ def choose_settings(crossings: ByMethod, cluster: str, index: int) -> dict[str, 
     }
 
 
-def stack_times(choices: Sequence[Choice], runs: int) -> Array:
-    """Return a method's times, shape (searches, runs). A search that missed has one run, and counts as any other."""
-    return np.stack([np.resize(choice.times, runs) for choice in choices])
-
-
 def find_crossings(searched: Searched, target: float) -> list[Crossings]:
     """Return where the curves of each of a search's settings reach a target."""
     crossings = []
@@ -156,20 +149,23 @@ def choose_setting(settings: Sequence[Crossings], cluster: str, index: int) -> C
     return min(options, key=lambda choice: (choice.steps, min(choice.times)), default=Choice([np.inf], None))
 
 
-def _describe_choices(choices: Sequence[Choice], alone: Sequence[Choice]) -> dict[str, Any]:
-    """Return the columns of a method. Its setting is that of the search with the median time."""
-    runs = max(len(choice.times) for choice in (*choices, *alone))
-    times, unit = (stack_times(side, runs).ravel() for side in (choices, alone))
-    steps, speedup = float(np.median(times)), UNKNOWN
-    if np.isfinite(np.median(unit)):
-        speedup = UNKNOWN._replace(value=float(np.median(unit)) / steps)
-        if choices is not alone and len(choices) == len(alone) and {len(c.times) for c in (*choices, *alone)} == {runs}:
-            speedup = median_ratio_interval(unit, times)
-    columns: dict[str, Any] = {**speedup.columns("speedup"), "steps": steps, "searches": len(choices)}
+def _describe_time(place: Place, standings: Standings) -> dict[str, float]:
+    """Return the columns of a method's time and speed-up, which is 0 if only one worker reaches the target."""
+    speedup = compute_speedup(place, standings)
+    del speedup["speedup_bound"]
+    if place.estimate.can_lead:
+        return speedup | {"steps": place.estimate.interval.value}
+    alone = standings.find_place(ONE_WORKER_LABEL)
+    return speedup | {"speedup": 0.0 if alone and alone.estimate.can_lead else np.nan, "steps": np.inf}
+
+
+def _describe_setting(choices: Sequence[Choice], place: Place) -> dict[str, Any]:
+    """Return the columns of a method's setting, which is that of the search with the median time."""
+    columns: dict[str, Any] = {"searches": len(choices)}
     typical = sorted(choices, key=lambda choice: choice.steps)[(len(choices) - 1) // 2].crossings
-    if typical is None or np.isinf(steps):
+    if typical is None or not place.estimate.can_lead:
         unchosen = dict.fromkeys(("setting", "inner", "command"), "")
-        return columns | {"basis": "missed", "window": np.nan, "rounds": np.nan, "challenger": False} | unchosen
+        return columns | {"basis": MISSED, "window": np.nan, "rounds": np.nan, "challenger": False} | unchosen
     result = typical.result
     rounds = float(np.median(typical.x)) / result.updates_per_round if result.updates_per_round else np.nan
     columns |= {"basis": result.basis, "window": result.window, "rounds": rounds, "challenger": typical.is_challenger}

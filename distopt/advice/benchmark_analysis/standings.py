@@ -6,13 +6,14 @@ from collections.abc import Iterator
 import numpy as np
 import pandas as pd
 
-from distopt.advice.benchmark_analysis.verdict import KEYS
-from distopt.advice.gains import FASTER
-from distopt.analysis.easier import find_overtaker
+from distopt.advice.benchmark_analysis.verdict import FASTER, KEYS
+from distopt.advice.result import find_overtakers
 from distopt.analysis.findings import Finding
 from distopt.analysis.standings import Standings, rank_tabulated
+from distopt.analysis.tuning.outcome import TIME
 from distopt.analysis.verdicts import Gap, Verdict
 from distopt.errors import listed
+from distopt.metrics.statistics import FEWEST
 from distopt.records import AVERAGE
 
 NOT_AVERAGED = "weights are not averaged here, so a method gains merely by averaging its own, or by decaying its rate"
@@ -73,7 +74,10 @@ def _audit_method(duels: pd.DataFrame) -> Iterator[tuple[str, str]]:
         needed = "the baseline synchronous, equal workers and a ratio of 0.1 or less"
         yield "scope", f"whether its gain comes from distribution was not checked, which needs {needed}"
     if ((duels["score"] > 0) & duels["detectable"].isna()).any():
-        yield "scope", "an interval needs two runs; raise final_seeds or searches in the benchmark's file"
+        yield (
+            "scope",
+            f"a verdict needs {FEWEST} runs of each method; raise searches, or final_seeds in the benchmark's file",
+        )
 
 
 def _audit_rivals(label: str, duels: pd.DataFrame, rows: pd.DataFrame) -> Iterator[Finding]:
@@ -90,10 +94,16 @@ def _audit_order(workload: str, rows: pd.DataFrame) -> Iterator[Finding]:
     changes: Counter[float] = Counter()
     for _, own in conditions:
         leader = rank_tabulated(own["optimizer"], own["steps"]).places[0].name
-        for easier in zip(*own["targets"], strict=True):
-            times = 1 / pd.Series([each["speedup"] for each in easier], dtype=float)
-            if find_overtaker(rank_tabulated(own["optimizer"], times), leader):
-                changes[easier[0]["target"]] += 1
+        changes.update(find_overtakers(_tabulate_easier(own), leader).keys())
     for target, count in changes.most_common(1):
         change = f"another method leads clearly in {count} of {len(conditions)} conditions"
         yield Finding("order", None, f"with an easier target (workload={workload} target={target:g}), {change}")
+
+
+def _tabulate_easier(rows: pd.DataFrame) -> pd.DataFrame:
+    """Return the times of one condition to the easier targets, as shares of one worker's."""
+    easier: list[tuple[str, float, float | None]] = []
+    for label, targets in zip(rows["optimizer"], rows["targets"], strict=True):
+        easier += [(label, each["target"], each["speedup"]) for each in targets]
+    table = pd.DataFrame(easier, columns=["optimizer", "target", "speedup"])
+    return table.assign(**{TIME: 1 / table["speedup"].astype(float)})

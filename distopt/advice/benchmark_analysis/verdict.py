@@ -8,19 +8,40 @@ import numpy as np
 import pandas as pd
 
 from distopt.advice.benchmark_analysis.searches import SYNCHRONOUS, Searched
-from distopt.advice.benchmark_analysis.speedups import Choice, choose_settings, collect_crossings, stack_times
-from distopt.advice.gains import SLOWER, UNDECIDED, Gain, estimate_gain
+from distopt.advice.benchmark_analysis.speedups import Choice, choose_settings, collect_crossings, collect_times
+from distopt.analysis.evidence import LUCK, Times
 from distopt.analysis.names import ONE_WORKER_LABEL
-from distopt.analysis.verdicts import penalize_misses
-from distopt.metrics.statistics import UNKNOWN, Array
+from distopt.analysis.verdicts import bound_differences
+from distopt.metrics.statistics import UNKNOWN, Array, Interval
 
 KEYS = ["optimizer", "workload", "cluster", "ratio", "target"]  # of a row
 INEQUALITIES = ["missing_windows", "compressing_baseline"]  # the columns that say what only baselines had
-NO_GAIN = Gain(UNKNOWN)
+FASTER, SLOWER, UNDECIDED = "faster", "slower", "undecided"
 LINK_CLASSES = FAST, MEDIUM, SLOW = "fast", "medium", "slow"
 FAST_UP_TO = 1  # exchange time / step time
 SLOW_FROM = 30
 NEARLY_FREE = 0.1
+
+
+class Gain(NamedTuple):
+    """By which factor a method is faster than a rival."""
+
+    interval: Interval = UNKNOWN
+
+    @property
+    def verdict(self) -> str:
+        """Faster if the rival is behind, and slower if the method is."""
+        if self.interval.low > 1:
+            return FASTER
+        return SLOWER if self.interval.high < 1 or self.interval.value == 0 else UNDECIDED
+
+    @property
+    def detectable(self) -> float:
+        """The gain from which runs with this spread are called faster."""
+        return self.interval.value / self.interval.low
+
+
+NO_GAIN = Gain()
 
 
 class Duel(NamedTuple):
@@ -31,7 +52,7 @@ class Duel(NamedTuple):
     ratio: float
     target: float
     baseline: str
-    logarithms: Array  # of the baseline's time over the method's, shape (searches, seeds)
+    logarithms: Array  # of the baseline's time over the method's, for each search and seed
     missing_windows: Collection[int] = ()  # that the rival uses, and the method was not given
     compressing_baseline: str | None = None  # that is faster than the rival, and is left out because it compresses
 
@@ -60,9 +81,8 @@ class Judgement(NamedTuple):
     uncompressed: Gain = NO_GAIN
     strongest: NamedGain = NamedGain()
     synchronous: NamedGain = NamedGain()
-    handicapped: Collection[
-        str
-    ] = ()  # the classes that it loses only to a withheld window or to challengers, if at all
+    #: the classes that it loses only to a withheld window or to challengers, if at all
+    handicapped: Collection[str] = ()
 
     def decide_class(self, links: str) -> str | None:
         """Return the verdict in a class of links. A narrower search can only understate a gain, so it is no loss."""
@@ -88,12 +108,12 @@ def list_duels(method: Sequence[Searched], baselines: Sequence[Searched], grid: 
     for workload, target in grid.targets.items():
         searches = [searched for searched in (*method, *baselines) if searched.workload == workload]
         crossings = collect_crossings(searches, target)
-        runs = max((len(result.curves) for searched in searches for result in searched.results), default=1)
         for cluster, (index, ratio) in product(grid.clusters, enumerate(grid.ratios)):
             choices = choose_settings(crossings, cluster, index)
-            times = {label: stack_times(by_search, runs) for label, by_search in choices.items()}
+            times = collect_times(choices)
             entered = times.pop(method[0].optimizer)
-            medians = {label: float(np.median(own)) for label, own in times.items() if own.shape == entered.shape}
+            paired = [label for label in times if len(choices[label]) == len(choices[method[0].optimizer])]
+            medians = {label: float(np.median(times[label].seconds)) for label in paired}
             reached = [label for label in sorted(medians, key=medians.__getitem__) if medians[label] < np.inf]
             if rival := next((label for label in reached if label not in left_out), None):
                 logarithms = compute_logarithms(times[rival], entered)
@@ -102,12 +122,10 @@ def list_duels(method: Sequence[Searched], baselines: Sequence[Searched], grid: 
                 yield Duel(workload, cluster, ratio, target, rival, logarithms, windows, compressing)
 
 
-def compute_logarithms(baseline: Array, method: Array) -> Array:
+def compute_logarithms(baseline: Times, method: Times) -> Array:
     """Return the logarithms of paired ratios of times; −∞ if the method's median run misses the target."""
-    if np.isinf(np.median(method)):
-        return np.full(method.shape, -np.inf)
-    times = penalize_misses(np.stack([baseline, method]))
-    return np.asarray(np.log(times[0] / times[1]))
+    logarithms = np.array([*baseline.subtract_logarithms(method).values()])
+    return np.full(logarithms.shape, -np.inf) if method.misses else logarithms
 
 
 def _list_missing_windows(method: Searched, rival: Sequence[Choice]) -> list[int]:
@@ -116,18 +134,30 @@ def _list_missing_windows(method: Searched, rival: Sequence[Choice]) -> list[int
     return sorted(chosen.difference(method.given_windows)) if method.given_windows else []
 
 
-def compute_score(duels: Sequence[Duel], tests: int = 1) -> Gain:
+def compute_score(duels: Sequence[Duel]) -> Gain:
     """Return the geometric mean of the gains. The conditions of a workload share their runs, so they count once."""
     by_workload: dict[str, list[Array]] = {}
     for duel in duels:
         by_workload.setdefault(duel.workload, []).append(duel.logarithms)
-    return estimate_gain([np.mean(each, axis=0) for each in by_workload.values()], tests) if duels else NO_GAIN
+    return pool_gains([np.mean(each, axis=0) for each in by_workload.values()]) if duels else NO_GAIN
+
+
+def pool_gains(by_workload: Sequence[Array]) -> Gain:
+    """Return the gain over workloads of equal weight, from the logarithms of their paired ratios.
+
+    Those of each workload are aligned at the common mean, so that the test sees only how much seeds differ.
+    """
+    mean = np.mean([logarithms.mean() for logarithms in by_workload])
+    if np.isinf(mean):
+        return Gain(UNKNOWN._replace(value=0.0))
+    aligned = np.concatenate([logarithms - logarithms.mean() + mean for logarithms in by_workload])
+    return Gain(Interval(*np.exp(bound_differences(aligned, LUCK)).tolist()))
 
 
 def score_classes(duels: Sequence[Duel]) -> dict[str, Gain]:
-    """Return the score in each class of links that has duels, with intervals that hold for all classes together."""
+    """Return the score in each class of links that has duels."""
     by_class = {links: [duel for duel in duels if classify_links(duel.ratio) == links] for links in LINK_CLASSES}
-    return {links: compute_score(members, len(LINK_CLASSES)) for links, members in by_class.items() if members}
+    return {links: compute_score(members) for links, members in by_class.items() if members}
 
 
 def compare_with_strongest(method: Sequence[Searched], baselines: Sequence[Searched], grid: Grid) -> NamedGain:
@@ -153,7 +183,7 @@ def compare_without_communication(method: Sequence[Searched], baselines: Sequenc
     groups = {duel.workload: [duel] for duel in duels}
     if len(groups) > 1:
         groups[" and ".join(groups)] = duels
-    gains = [NamedGain(workloads, compute_score(group, len(groups))) for workloads, group in groups.items()]
+    gains = [NamedGain(workloads, compute_score(group)) for workloads, group in groups.items()]
     return max(gains, key=lambda named: np.nan_to_num(named.gain.interval.low), default=NamedGain())
 
 

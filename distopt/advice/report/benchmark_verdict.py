@@ -8,7 +8,7 @@ import numpy as np
 import pandas as pd
 
 from distopt.advice.benchmark_analysis.standings import beats_synchronous
-from distopt.advice.gains import FASTER, UNDECIDED
+from distopt.advice.benchmark_analysis.verdict import FASTER, UNDECIDED
 from distopt.errors import listed
 
 

@@ -1,61 +1,24 @@
 """Easier targets, answered from the stored curves of the runs that were made for the hardest one."""
 
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from functools import cache
+from itertools import chain
 
 import numpy as np
 import pandas as pd
 
+from distopt.advice.curves import LearningCurve, choose_easier_targets, read_curve
 from distopt.advice.search import crossover
 from distopt.advice.search.candidates import Candidate
 from distopt.advice.search.measure import Measured, final_seeds
-from distopt.analysis.easier import choose_targets
 from distopt.analysis.goal import Goal, Score
 from distopt.analysis.tuning.outcome import TIME
 from distopt.errors import ConfigError
-from distopt.metrics.convergence import Curve, curve
-from distopt.runs import results
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import Contender
 
 COLUMNS = ["optimizer", "target", TIME, "speedup", "setting"]
-
-
-class Curves:
-    """Reads how long finished runs took to any target."""
-
-    def __init__(self, goal: Goal) -> None:
-        self._goal = goal
-        self._load_run = cache(results.load)
-        self._load = cache(self._read)
-
-    def _read(self, folder: str) -> tuple[Curve, Curve]:
-        """Return the metric of a run over time, and over updates."""
-        columns, name, split = self._load_run(folder).columns, self._goal.metric.name, self._goal.split
-        return curve(columns, name, split), curve(columns, name, split, "updates")
-
-    def find_seconds(self, runs: Sequence[Score], target: float) -> list[float]:
-        """Return from when each run held a target; infinite if it never did."""
-        goal = self._goal._replace(target=target)
-        return [goal.measure_time_to_hold(self._load_run(run.folder)) if run.folder else np.inf for run in runs]
-
-    def find_updates(self, runs: Sequence[Score], target: float) -> float:
-        """Return the median number of the update from which runs held a target."""
-        updates = []
-        for run, seconds in zip(runs, self.find_seconds(runs, target), strict=True):
-            if np.isfinite(seconds):
-                by_time, by_updates = self._load(str(run.folder))
-                updates.append(max(1, by_updates.x[np.searchsorted(by_time.x, seconds)]))
-            else:
-                updates.append(np.inf)
-        return float(np.median(updates))
-
-    def choose_targets(self, run: Score) -> list[float]:
-        """Return some values that a run passed on its way to the target, the hardest first."""
-        goal = self._goal
-        assert goal.target is not None
-        return choose_targets(self._load(str(run.folder))[0], min(run.value, run.time_s), goal.target, goal.sign)
 
 
 def table(found: Measured) -> pd.DataFrame:
@@ -64,21 +27,37 @@ def table(found: Measured) -> pd.DataFrame:
     A method has the best of its settings, which were tuned for the hardest target. The runs of its finalist give their
     own times, and those of the search are re-timed.
     """
-    curves, baseline, rows = Curves(found.plan.goal), found.baseline, []
-    runs = baseline.scores if baseline else [run for own in found.ladders.values() for rung in own for run in rung.runs]
-    stored = sorted((run for run in runs if run.folder), key=lambda run: (run.value, run.time_s))
-    targets = found.plan.question.easier or (curves.choose_targets(stored[len(stored) // 2]) if stored else [])
-    for method in found.plan.question.methods if targets else ():
-        searched = [*_list_searched(found, method)]
-        for target in targets:
-            if not (times := [*_list_times(found, method, searched, curves, target)]):
-                continue
-            seconds, setting = min(times, key=lambda pair: pair[0])
-            alone = baseline.compute_seconds(curves.find_updates(baseline.scores, target)) if baseline else np.inf
-            speedup = alone / seconds if alone < np.inf and seconds > 0 else np.nan
+    targets, rows = found.plan.question.easier or _choose_targets(found), []
+    if not targets:
+        return pd.DataFrame(columns=COLUMNS)
+    alone_s = {target: _time_one_worker(found, target) for target in targets}
+    for method in found.plan.question.methods:
+        for target, (seconds, setting) in _find_fastest(found, method, targets).items():
+            speedup = alone_s[target] / seconds if alone_s[target] < np.inf and seconds > 0 else np.nan
             spelled = str(found.plan.question.spell_method(method, setting)) if seconds < np.inf else ""
             rows.append((method.label, target, seconds, speedup, spelled))
     return pd.DataFrame(rows, columns=COLUMNS)
+
+
+def _choose_targets(found: Measured) -> list[float]:
+    goal = found.plan.goal
+    assert goal.target is not None
+    if found.baseline:
+        runs = list(found.baseline.scores)
+    else:
+        runs = [run for rung in chain(*found.ladders.values()) for run in rung.runs]
+    return choose_easier_targets([read_curve(goal, run, "time") for run in runs], goal.target, goal.metric.better)
+
+
+def _find_median_crossing(curves: Sequence[LearningCurve], goal: Goal, target: float) -> float:
+    return float(np.median([curve.find_crossing(target, goal.metric.better) for curve in curves]))
+
+
+def _time_one_worker(found: Measured, target: float) -> float:
+    if found.baseline is None:
+        return np.inf
+    curves = [read_curve(found.plan.goal, run, "updates") for run in found.baseline.scores]
+    return found.baseline.compute_seconds(_find_median_crossing(curves, found.plan.goal, target))
 
 
 def _list_searched(found: Measured, method: Contender) -> Iterator[tuple[Candidate, Sequence[Score]]]:
@@ -92,21 +71,23 @@ def _list_searched(found: Measured, method: Contender) -> Iterator[tuple[Candida
                 yield candidate, rung.runs
 
 
-def _list_times(
-    found: Measured,
-    method: Contender,
-    searched: Sequence[tuple[Candidate, Sequence[Score]]],
-    curves: Curves,
-    target: float,
-) -> Iterator[tuple[float, Overrides]]:
-    """Yield the time to a target of each setting of a method, on the user's cluster."""
+def _find_fastest(found: Measured, method: Contender, targets: Sequence[float]) -> dict[float, tuple[float, Overrides]]:
+    """Return a method's least time to each target on the user's cluster, with the setting that takes it."""
+    goal, options = found.plan.goal, defaultdict(list)
     tuned = found.finals.get(method.label)
-    if tuned and tuned.chosen is not None:
-        yield float(np.median(curves.find_seconds(tuned.final, target))), tuned.chosen
-    for candidate, runs in searched:
-        if np.isinf(updates := curves.find_updates(runs, target)):
-            yield np.inf, candidate.setting
-            continue
-        retimed = candidate._replace(updates=updates).retimed(final_seeds(found.plan), commits=crossover.COMMITS)
-        if not (tuned and retimed.setting == tuned.chosen):  # the final runs have more seeds
-            yield retimed.seconds, retimed.setting
+    finalist = tuned.chosen if tuned else None
+    if tuned and finalist is not None:
+        curves = [read_curve(goal, run, "time") for run in tuned.final]
+        for target in targets:
+            options[target].append((_find_median_crossing(curves, goal, target), finalist))
+    for candidate, runs in _list_searched(found, method):
+        curves = [read_curve(goal, run, "updates") for run in runs]
+        for target in targets:
+            updates = max(1, _find_median_crossing(curves, goal, target))
+            if np.isinf(updates):
+                options[target].append((np.inf, candidate.setting))
+                continue
+            retimed = candidate._replace(updates=updates).retimed(final_seeds(found.plan), commits=crossover.COMMITS)
+            if retimed.setting != finalist:  # whose final runs have more seeds
+                options[target].append((retimed.seconds, retimed.setting))
+    return {target: min(options[target], key=lambda option: option[0]) for target in options}

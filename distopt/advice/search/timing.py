@@ -27,6 +27,8 @@ EQUAL = 1.02  # the ratio of times up to which they count as equally fast
 SMALLER = 0.9  # the share of the uncompressed bytes below which compression is offered
 LONG = 8  # the window from which an asynchronous method needs about the same updates on every network
 COMMITS, ROUNDS = 1500, 4  # that are simulated, of the latter at least; later updates keep their pace
+PACE_COMMITS = 4000  # that are simulated for a pace; with 16 workers and stragglers, its standard error is 4 % at most
+ENDLESS = 1e9  # updates, over which the first ones do not count
 Accuracy = Literal["exact", "approximate", "unknown"]
 Build = Callable[[Mapping[str, Any]], Experiment]
 
@@ -147,15 +149,24 @@ class Timing(NamedTuple):
         settled = min(load.workers // self.experiment.budget.quorum, done - 1)  # first windows wait for no reply
         return float(times[-1] + (updates - done) * (times[-1] - times[settled]) / (done - settled))
 
+    def compute_pace(self) -> float:
+        """Return the time of an update in a long run, in steps."""
+        endless = self._replace(load=self._extend_budget(PACE_COMMITS * self.load.window))
+        return endless.seconds(ENDLESS, 0, PACE_COMMITS) / ENDLESS / self.model.plain_step_s
+
+    def _extend_budget(self, steps: int) -> Workload:
+        if self.model.trace or self.experiment.config["clients"]["epochs"]:  # whose steps are given
+            return self.load
+        return self.load._replace(steps=np.full(self.load.workers, steps))
+
     def steady(self, window: int, overlap: int = 0) -> dict[str, Any]:
         """Return the prediction of some rounds with a window, and their `utilisation`: the share of time in steps.
 
         Unequal workers have their typical speeds, and not those of one seed. `speedup` is the steps per second over
         those of one worker.
         """
-        load, rounds = self.load, min(self._rounds(COMMITS // 3), 40)
-        if not (self.model.trace or self.experiment.config["clients"]["epochs"]):  # whose steps are given
-            load = load._replace(steps=np.full(load.workers, 4 * rounds * window))
+        rounds = min(self._rounds(COMMITS // 3), 40)
+        load = self._extend_budget(4 * rounds * window)
         load = load._replace(window=window, shared_steps=None, synchrony=load.synchrony._replace(overlap=overlap))
         typical = self.model._replace(start_s=0.0, typical_speeds=True)
         found = predict(typical, load, rounds * load.workers // self.experiment.budget.quorum)

@@ -1,6 +1,8 @@
 """A benchmark's searches with given curves."""
 
-from distopt.advice.benchmark_analysis.searches import RETIMED, LearningCurve, Problem, Result, Searched
+from distopt.advice.benchmark_analysis.searches import Problem, Result, Searched
+from distopt.advice.curves import LearningCurve
+from distopt.advice.result import RETIMED
 
 PROBLEM, RATIOS = Problem("loss", "lower", 1.0, 4, 10, None), (1.0, 30.0)
 

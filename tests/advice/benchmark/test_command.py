@@ -29,7 +29,7 @@ pytestmark = pytest.mark.slow
 @pytest.fixture(scope="module", autouse=True)
 def few_commits():
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(conditions, "COMMITS", 80)
+        patch.setattr("distopt.advice.search.timing.PACE_COMMITS", 80)
         yield
 
 
@@ -195,10 +195,11 @@ def test_baselines_are_stale_once_the_trace_of_a_cluster_is_edited(command, tmp_
     assert (code, printed, "absences.csv has changed" in errors) == (1, "", True)
 
 
-def test_a_renamed_baseline_is_not_called_faster(command, copy, tmp_path):
-    code, printed, _ = command("benchmark", copy, f"optimizer={placebos.COPY}", f"output={tmp_path}/out", "processes=1")
+def test_a_renamed_baseline_is_not_called_faster(command, bowl, tmp_path):
+    bowl.write_text(BOWL.replace("final_seeds=2", "final_seeds=6").replace(", diloco]", "]"))
+    code, printed, _ = command("benchmark", bowl, f"optimizer={placebos.COPY}", f"output={tmp_path}/out", "processes=1")
     assert code == 0
-    assert len(re.findall(r"links \(ratio \S+\): (undecided|slower);", printed)) == 2
+    assert len(re.findall(r"links \(ratio \S+\): (undecided|slower); gain \S+ \[", printed)) == 2
 
 
 def test_a_search_records_its_given_windows_and_its_own_compression(bowl, tmp_path):

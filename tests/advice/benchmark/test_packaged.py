@@ -13,9 +13,9 @@ from distopt.advice.benchmark import conditions, cost, protocol, schedule
 from distopt.advice.benchmark.definition import read_benchmark
 from distopt.advice.benchmark.request import read_request
 from distopt.advice.benchmark.stored import read_search
-from distopt.advice.benchmark_analysis.searches import RETIMED
 from distopt.advice.report.benchmark import list_tables, read_rows
 from distopt.advice.report.benchmark_figure import draw_speedups
+from distopt.advice.result import RETIMED
 from distopt.analysis.goal import HOLD
 from distopt.schema.overrides import Overrides
 from distopt.schema.run import RELEASE

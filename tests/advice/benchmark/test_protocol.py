@@ -5,7 +5,9 @@ from rich.console import Console
 
 from distopt.advice.benchmark import conditions, protocol
 from distopt.advice.benchmark.definition import read_benchmark
-from distopt.advice.benchmark_analysis.searches import RETIMED, Attempt, LearningCurve, Result, Searched
+from distopt.advice.benchmark_analysis.searches import Attempt, Result, Searched
+from distopt.advice.curves import LearningCurve
+from distopt.advice.result import RETIMED
 from distopt.advice.search import baseline
 from distopt.advice.search.ladder import Rung
 from distopt.advice.search.window_starts import select_searched

@@ -156,7 +156,7 @@ def test_labels_of_lines_that_end_together_do_not_overlap():
     ],
 )
 def test_a_pace_is_the_window_and_what_a_link_carries(bowl, tmp_path, monkeypatch, optimizer, models_sent):
-    monkeypatch.setattr(conditions, "COMMITS", 80)
+    monkeypatch.setattr("distopt.advice.search.timing.PACE_COMMITS", 80)
     bowl.write_text(bowl.read_text().replace("model=booth dataset=none", "model=logistic"))
     benchmark, output = read_benchmark(bowl), Overrides({"output": str(tmp_path)})
     entry = protocol.enter_method(benchmark, "bowl", Overrides({"optimizer": optimizer}), output)

@@ -11,7 +11,6 @@ from distopt.advice.benchmark.request import read_request
 from distopt.advice.benchmark_analysis import verdict
 from distopt.advice.benchmark_analysis.searches import Attempt
 from distopt.advice.benchmark_analysis.standings import NOT_AVERAGED, audit_rows
-from distopt.advice.gains import SEARCH_SPREAD
 from distopt.advice.report.benchmark import list_verdicts
 from distopt.advice.report.benchmark_page import write_benchmark
 from distopt.schema.overrides import Overrides
@@ -52,14 +51,13 @@ def test_each_condition_has_its_best_baseline_and_the_score_is_their_geometric_m
     assert rows["best_baseline"].tolist() == ["sync", "int8"]
     np.testing.assert_allclose(rows["gain"], [1, 4])
     np.testing.assert_allclose(rows[["score", "score_uncompressed"]], [[2, 6**0.5]] * 2)  # one worker beats sync
-    half = 1.959964 * SEARCH_SPREAD / 2**0.5  # seeds differ by a factor of four, which pairing removes
-    np.testing.assert_allclose(rows[["score_low", "score_high"]].iloc[0], 2 * np.exp([-half, half]), rtol=1e-6)
+    # Seeds differ by a factor of four, which pairing removes, so only the allowance remains.
+    np.testing.assert_allclose(rows[["score_low", "score_high"]].iloc[0], [2 / 1.24, 2 * 1.24], rtol=1e-6)
     assert rows[["links", "verdict"]].to_numpy().tolist() == [["fast", "undecided"], ["slow", "faster"]]
-    corrected = 2.393980 * SEARCH_SPREAD / 2**0.5  # the normal quantile of 1 - 0.05 / 6
-    np.testing.assert_allclose(rows["class_score_low"], np.array([1, 4]) / np.exp(corrected), rtol=1e-6)
-    assert "Slow links (ratio 30): faster; gain 4.00 [3.38, 4.74]" in text
+    np.testing.assert_allclose(rows["class_score_low"], np.array([1, 4]) / 1.24, rtol=1e-6)
+    assert "Slow links (ratio 30): faster; gain 4.00 [3.23, 4.96]" in text
     assert "strongest single baseline, int8, is 2.83" in text
-    assert "all gains, is 2.00 [1.74, 2.30]" in text
+    assert "all gains, is 2.00 [1.61, 2.48]" in text
     assert "whether its gain comes from distribution was not checked" in text
     assert "Rival: int8." in text
     assert NOT_AVERAGED in text
@@ -180,7 +178,7 @@ def test_a_copy_of_the_best_baselines_is_undecided(request_of_toy):
     baselines = [searched._replace(problem=averaged) for searched in BASELINES[:4]]
     rows, (text,) = judge(request_of_toy, make_method("mine", [2, 12]), baselines=baselines)
     assert {*rows["verdict"]} == {"undecided"}
-    assert text.count("undecided; gain 1.00 [0.84, 1.18]; detectable 1.26") == 2
+    assert text.count("undecided; gain 1.00 [0.81, 1.24]; detectable 1.24") == 2
 
 
 def test_a_miss_counts_as_twice_the_slowest_run_and_a_missed_condition_as_slower(request_of_toy):
@@ -192,6 +190,13 @@ def test_a_miss_counts_as_twice_the_slowest_run_and_a_missed_condition_as_slower
         [0, 0, "slower"],
     ]
     assert "it misses the target in 1 of 1 conditions" in text
+
+
+def test_fewer_than_six_runs_give_no_verdict_and_a_caveat(request_of_toy):
+    first = [searched for searched in BASELINES if searched.search == 0]
+    rows, (text,) = judge(request_of_toy, make_method("mine", [0.1, 0.1])[:1], baselines=first)
+    assert {*rows["verdict"]} == {"undecided"}
+    assert "a verdict needs 6 runs of each method" in text
 
 
 def test_each_target_has_a_verdict(request_of_toy):
@@ -238,7 +243,7 @@ def test_the_inner_optimizers_of_the_baselines_are_comparable(bowl, tmp_path, se
 
 
 @pytest.mark.slow
-def test_searches_of_the_packaged_baselines_agree_as_well_as_the_interval_assumes():
+def test_searches_of_the_packaged_baselines_agree_as_well_as_the_allowance_assumes():
     request = read_request([])
     baselines, variances = schedule.read_baselines(request), []
     for workload, target in {searched.workload: searched.problem.target for searched in baselines}.items():
@@ -246,9 +251,10 @@ def test_searches_of_the_packaged_baselines_agree_as_well_as_the_interval_assume
         for label in {searched.optimizer for searched in baselines}:
             method, others = ([each for each in baselines if (each.optimizer == label) == side] for side in (1, 0))
             logarithms = np.mean([duel.logarithms for duel in verdict.list_duels(method, others, grid)], axis=0)
+            logarithms = logarithms.reshape(request.searches, -1)
             within = logarithms.var(axis=1, ddof=1).mean() / logarithms.shape[1]
             variances.append(logarithms.mean(axis=1).var(ddof=1) - within)
-    assert np.mean(variances) <= SEARCH_SPREAD**2
+    assert np.mean(variances) <= 0.1**2
 
 
 @pytest.mark.slow

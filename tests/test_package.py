@@ -110,3 +110,12 @@ def test_cached_conversions_depend_on_the_code_that_makes_them():
     package = Path(distopt.__file__).parent
     hashed = {path for pattern in jobs.CODE for path in package.glob(pattern)}
     assert {package / "pytorch/export.py", package / "pytorch/hf/loading.py", package / "adapters/layouts.py"} <= hashed
+
+
+@pytest.mark.slow
+def test_a_simulated_run_imports_no_feature_and_no_tuning(tmp_path):
+    program = "import sys, distopt.cli; distopt.cli.main(['run', 'launcher=sim', 'steps=20']); print(*sys.modules)"
+    modules = python("-c", program, cwd=tmp_path).splitlines()[-1].split()
+    unused = "pytorch", "readers", "advice", "launchers.ray", "search", "analysis.tuning"
+    assert "distopt.report.figures.run_plots" in modules
+    assert [name for name in modules if name.removeprefix("distopt.").startswith(unused)] == []

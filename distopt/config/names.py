@@ -18,6 +18,7 @@ from distopt.config.grammar import parse
 from distopt.errors import ConfigError, listed
 from distopt.schema import GROUPS
 from distopt.schema.choices import SUFFIXES, described, descriptions, suggest
+from distopt.schema.request import REQUEST
 from distopt.schema.spelling import quoted, spell_remedy
 from distopt.settings import flat, shown
 from distopt.system.files.encodings import decoded
@@ -127,7 +128,9 @@ def exists(config: DictConfig, key: str) -> bool:
 
 def _siblings(config: DictConfig, parent: str) -> list[str]:
     node = OmegaConf.select(config, parent) if parent and exists(config, parent) else config
-    return sorted(str(k) for k in (node if isinstance(node, DictConfig) else config))
+    if node is not config and isinstance(node, DictConfig):
+        return sorted(map(str, node))
+    return sorted(str(key) for key in config if key != REQUEST)
 
 
 def _chosen(override: "Override", offered: Sequence[str]) -> Iterator[Any]:

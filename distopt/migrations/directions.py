@@ -1,13 +1,25 @@
 """Runs up to 0.11, which guessed from a metric's name whether higher is better, and stored that guess."""
 
-from collections.abc import Mapping
+import re
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from distopt.records import Metric
+from distopt.records import AVERAGE, CLIENT_MEAN, WORST_TENTH, Metric
 from distopt.schema.spelling import spell_remedy
 from distopt.settings import changed, flat
 
 SETTINGS = {"higher": "evaluate.maximize", "lower": "evaluate.minimize"}
+_PREFIX = re.compile(f"^({AVERAGE}|{CLIENT_MEAN}|{WORST_TENTH})")
+
+
+def mark_guesses(
+    metrics: Sequence[Mapping[str, Any]], info: Mapping[str, Any], is_directed: Callable[[str], bool]
+) -> Sequence[Mapping[str, Any]]:
+    """Return the metrics of `run.json`; 0.4 did not record that it had guessed the direction of a user's."""
+    notes = info.get("adapter")
+    if not (isinstance(notes, Mapping) and "reduction" in notes):
+        return metrics
+    return [{"guessed": not is_directed(_PREFIX.sub("", metric["name"])), **metric} for metric in metrics]
 
 
 def describe_guess(metric: Metric) -> str:

@@ -10,7 +10,7 @@ from distopt.report import page, views
 from distopt.report.answer.paper import save_answer
 from distopt.report.comparison.compare import compare_runs
 from distopt.report.figures import plots
-from distopt.report.figures.arguments import showing
+from distopt.report.figures.showing import showing
 from distopt.report.figures.tuned import tuned_figures
 from distopt.report.table import render
 from distopt.system.extras import optional

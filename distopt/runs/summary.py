@@ -1,7 +1,6 @@
 """The numbers that sum up a run, as `summary.json` has them."""
 
 import math
-import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -9,7 +8,8 @@ import numpy as np
 
 from distopt.metrics import convergence, diagnostics, efficiency, order, staleness, traffic
 from distopt.metrics.tables import Table, flagged
-from distopt.records import ACCURACY, AVERAGE, CLIENT_MEAN, CONSENSUS, LOSS, WIDE, WORST_TENTH, Metric
+from distopt.migrations.directions import mark_guesses
+from distopt.records import ACCURACY, CONSENSUS, LOSS, WIDE, Metric
 from distopt.settings import flat
 from distopt.tasks.metric_names import describe_metric
 
@@ -19,10 +19,7 @@ def metrics(info: Mapping[str, Any]) -> tuple[Metric, ...]:
     told = info.get("metrics")
     if told is None:
         return (ACCURACY, LOSS)
-    notes = info.get("adapter")
-    if isinstance(notes, Mapping) and "reduction" in notes:  # of a user's loss; 0.4 did not record that it had guessed
-        prefix = re.compile(f"^({AVERAGE}|{CLIENT_MEAN}|{WORST_TENTH})")
-        told = [{"guessed": not describe_metric(prefix.sub("", each["name"])).is_directed, **each} for each in told]
+    told = mark_guesses(told, info, lambda name: describe_metric(name).is_directed)
     return tuple(Metric(**{key: each[key] for key in Metric._fields if key in each}) for each in told)
 
 

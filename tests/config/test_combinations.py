@@ -190,3 +190,8 @@ def test_each_value_may_be_below_the_home_folder(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setenv("HOME", "/home/me")
     runs = combine(["dataset=csv", "dataset.file=~/a.csv,/b.csv,~/c.csv"])
     assert [run.config.dataset.file for run in runs] == ["/home/me/a.csv", "/b.csv", "/home/me/c.csv"]
+
+
+def test_an_unknown_key_lists_only_keys_that_users_set():
+    with pytest.raises(ConfigError, match="refit_preprocessing, resume"):
+        compose(["foo=1"])

@@ -5,7 +5,7 @@ import pytest
 import distopt
 from distopt.config import compose, validate
 from distopt.launchers.ray import startup
-from distopt.launchers.ray.gpu_exchange import choose_exchange
+from distopt.launchers.ray.gpu_exchange import choose_gpu_exchange
 from distopt.launchers.ray.hosts.layout import Layout, layout
 from distopt.training.building import build
 from tests.launchers.ray.scenes import Scene
@@ -55,7 +55,7 @@ def test_all_reduce_replaces_the_server_where_it_can(monkeypatch, tmp_path, over
     (tmp_path / "mean.py").write_text(UNDECLARED)
     method = "" if "optimizer=" in overrides else "optimizer=synchronous"
     experiment = build(validate(compose(f"model=logistic workers=2 {method} {overrides}")))
-    chosen, warnings = choose_exchange(experiment, layout(experiment, 8, gpus), lambda: are_alike)
+    chosen, warnings = choose_gpu_exchange(experiment, layout(experiment, 8, gpus), lambda: are_alike)
     assert chosen.mode == mode
     assert [warning.partition("all-reduce needs ")[2] for warning in warnings] == ([need] if need else [])
 

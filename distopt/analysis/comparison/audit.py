@@ -6,8 +6,8 @@ from distopt.analysis.budgets import suggest_longer_sweep
 from distopt.analysis.comparison.contenders import RELEASE
 from distopt.analysis.comparison.grouping import Group, rank_values
 from distopt.analysis.findings import Finding
-from distopt.analysis.tuning.recovered import stored_audit
 from distopt.errors import listed
+from distopt.migrations.audits import read_audit
 from distopt.runs.health import has_failed
 from distopt.runs.results import Run
 from distopt.runs.unconverged import is_undertrained
@@ -15,7 +15,7 @@ from distopt.runs.unconverged import is_undertrained
 
 def audit_group(group: Group) -> Iterator[Finding]:
     """Yield the findings on how the settings of a sweep were chosen."""
-    has_winner, lines = stored_audit(group.runs) or (True, [])  # of final runs that were taken out of an old tuning
+    has_winner, lines = read_audit([run.folder for run in group.runs]) or (True, [])
     if not has_winner:
         yield Finding("audit", None, "; ".join(["the audit of their tuning names no winner", *lines]))
 

@@ -29,6 +29,7 @@ from distopt.analysis.comparison.rows import (
     tabulate_costs,
 )
 from distopt.analysis.comparison.samples import LeftOut
+from distopt.analysis.comparison.shown_metric import choose, stored_split
 from distopt.analysis.comparison.sources import Sources
 from distopt.analysis.comparison.target import default_target
 from distopt.analysis.comparison.tuned import tabulate_tuning, tuned_groups
@@ -217,23 +218,6 @@ def check_arguments(*given: Any) -> None:
     for (key, rule), value in zip(rules.items(), given, strict=True):
         if words := problem(key, value.item() if isinstance(value, np.generic) else value, rule):
             raise ResultsError(words)
-
-
-def stored_split(split: str | None) -> str | None:
-    """Return the split under which runs store the evaluations that a user asks for."""
-    return "validation" if split == "test" else split
-
-
-def choose(runs: Sequence[Run], metric: str | None, split: str | None) -> tuple[Metric, str]:
-    """Return metric and split: by default the primary metric, and validation if the runs have it, else train."""
-    if split is None:
-        split = "validation" if any((run.columns["split"] == "validation").any() for run in runs) else "train"
-    evaluated = sorted(runs, key=lambda run: not run.evaluations)  # these know best what there is
-    recorded = [each for run in reversed(evaluated) for each in run.all_metrics]
-    surest_last = sorted(recorded, key=lambda each: (each.is_directed, not each.guessed))
-    known = {each.name: each for each in surest_last}
-    primary = evaluated[0].metrics[0]
-    return (primary if metric is None else known[metric]), split
 
 
 def _measured(groups: list[Group], metric: str | None) -> list[Group]:

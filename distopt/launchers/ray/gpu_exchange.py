@@ -17,7 +17,7 @@ THROUGH_HOST = (
 )
 
 
-def choose_exchange(
+def choose_gpu_exchange(
     experiment: Experiment, layout: Layout, are_nodes_alike: Callable[[], bool]
 ) -> tuple[Experiment, list[str]]:
     """Return the experiment with the exchange that suits its actors, and a warning if they rule out all-reduce."""

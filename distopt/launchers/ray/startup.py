@@ -17,7 +17,7 @@ from distopt.launchers.ray.control import local_state
 from distopt.launchers.ray.control.client import Client
 from distopt.launchers.ray.control.mode import Mode, NodeMap
 from distopt.launchers.ray.control.server_state import split_states
-from distopt.launchers.ray.gpu_exchange import choose_exchange
+from distopt.launchers.ray.gpu_exchange import choose_gpu_exchange
 from distopt.launchers.ray.gpu_warnings import warn_of_shared_gpu
 from distopt.launchers.ray.hosts import local_cluster
 from distopt.launchers.ray.hosts.calls import StartupWaiter, wait_while_alive
@@ -129,7 +129,7 @@ def place_actors(
         alive=[node["NodeID"] for node in ray.nodes() if node["Alive"]],
     )
     are_nodes_alike = partial(have_same_hardware, ray, set(nodes.of_workers), waiter.resolve)
-    experiment, exchange_warnings = choose_exchange(experiment, planned, are_nodes_alike)
+    experiment, exchange_warnings = choose_gpu_exchange(experiment, planned, are_nodes_alike)
     experiment, server_warnings = colocate_server(experiment, nodes)
     warnings += exchange_warnings + server_warnings
     mode_class = MODES[experiment.mode]

@@ -7,16 +7,14 @@ import pandas as pd
 from distopt.analysis.comparison.compare import (
     Comparison,
     check_arguments,
-    choose,
     compare_runs,
     efficiencies,
-    stored_split,
 )
 from distopt.analysis.comparison.sources import Source, gather
 from distopt.analysis.comparison.target import default_target
 from distopt.schema.costs import Axis
 
-__all__ = ["Comparison", "choose", "compare", "compare_runs", "default_target", "efficiencies", "stored_split"]
+__all__ = ["Comparison", "compare", "compare_runs", "default_target", "efficiencies"]
 
 
 def compare(

@@ -1,17 +1,17 @@
 """The user's options for figures, from the command line or from Python, checked against the runs."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from functools import cache, partial
 
 from distopt.analysis.comparison.grouping import Group
+from distopt.analysis.comparison.shown_metric import stored_split
 from distopt.analysis.comparison.varied import find_setting, name_setting, read_varied_settings
 from distopt.errors import ResultsError
-from distopt.report.comparison.compare import stored_split
 from distopt.report.figures.headings import Drawings, collect_headings
 from distopt.report.figures.looks import choose_palette
-from distopt.report.figures.options import Options, current, using
-from distopt.report.figures.style import COLUMN, PAGE, styled
+from distopt.report.figures.options import Options, using
+from distopt.report.figures.style import COLUMN, PAGE
 from distopt.report.labels import choose_names, own_labels
 from distopt.schema.costs import AXES
 from distopt.tasks.metric_names import is_score
@@ -73,14 +73,6 @@ def checked(
     with using(options):
         texts = _resolve_labels(labels or {}, groups, [x, *metrics], cache(partial(collect_headings, drawings)))
     return options._replace(names=options.names._replace(labels=texts))
-
-
-@contextmanager
-def showing(groups: Sequence[Group]) -> Iterator[None]:
-    """Give the figures within a block their style, and the titles and looks of a comparison."""
-    names = choose_names(groups)._replace(labels=current().names.labels)
-    with using(current()._replace(names=names, palette=choose_palette(groups))), styled():
-        yield
 
 
 def _resolve_labels(

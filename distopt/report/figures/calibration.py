@@ -10,11 +10,11 @@ from matplotlib.axes import Axes
 from matplotlib.ticker import MaxNLocator
 
 from distopt.analysis.comparison.experiment import describe_runs
+from distopt.analysis.comparison.shown_metric import choose
 from distopt.analysis.names import short_name
 from distopt.metrics import convergence, staleness
 from distopt.metrics.convergence import Curve
 from distopt.records import ACCURACY
-from distopt.report.comparison.compare import choose
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.saving import save
 from distopt.report.figures.style import PAGE, STYLE, add_legend, color, list_entries

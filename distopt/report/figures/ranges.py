@@ -8,9 +8,9 @@ import pandas as pd
 
 from distopt.analysis.comparison.grid import split_by_workload
 from distopt.analysis.comparison.grouping import Configuration
+from distopt.analysis.comparison.shown_metric import choose, stored_split
 from distopt.metrics.convergence import Array, Curve, curve
 from distopt.records import Metric
-from distopt.report.comparison.compare import choose, stored_split
 from distopt.runs.health import is_unstable
 from distopt.runs.results import Run
 

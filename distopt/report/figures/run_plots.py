@@ -7,7 +7,6 @@ from pathlib import Path
 from distopt.analysis.comparison.grouping import group
 from distopt.metrics.edges import edges
 from distopt.records import ACCURACY, LOSS
-from distopt.report.figures.arguments import showing
 from distopt.report.figures.clients import clients_figure
 from distopt.report.figures.consensus import consensus_figure
 from distopt.report.figures.curves import convergence_figure
@@ -18,6 +17,7 @@ from distopt.report.figures.links import links_figure
 from distopt.report.figures.paths import drawable, paths_figure
 from distopt.report.figures.progress import choose_budget_axis
 from distopt.report.figures.saving import save
+from distopt.report.figures.showing import showing
 from distopt.report.figures.traffic import traffic_figure
 from distopt.runs.results import Run
 from distopt.schema.costs import Axis

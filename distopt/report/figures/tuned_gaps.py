@@ -9,9 +9,9 @@ from matplotlib.lines import Line2D
 
 from distopt.analysis.comparison.grouping import Configuration
 from distopt.analysis.gaps import measure_difference
-from distopt.analysis.labels import Label, is_numeric
+from distopt.analysis.labels import Label, is_numeric, label_row
 from distopt.analysis.tuning.record import Record
-from distopt.analysis.tuning.result import TuningResult, label_row
+from distopt.analysis.tuning.result import TuningResult
 from distopt.analysis.tuning.shared_runs import average_sent
 from distopt.metrics.statistics import UNKNOWN, Interval
 from distopt.report.figures.literal import Figure

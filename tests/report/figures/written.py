@@ -2,7 +2,7 @@
 
 from distopt.analysis.comparison.sources import Sources
 from distopt.report.figures import plots
-from distopt.report.figures.arguments import showing
+from distopt.report.figures.showing import showing
 
 
 def plot_runs(runs, folder, x="time", metrics=None, *, reference=None, target=None, say=print):

@@ -1,6 +1,7 @@
 """A recorded commit order gives the same center, another order another one, and an impossible order an error."""
 
 import json
+import re
 from pathlib import Path
 
 import numpy as np
@@ -176,6 +177,10 @@ def test_a_run_on_gpus_is_the_same_within_a_tolerance(tmp_path: Path, capsys: py
     told = capsys.readouterr().out
     assert told.startswith("inconclusive: ")
     assert told.endswith("repeat with matmul_precision=highest\n")
+    config = folder / "config.yaml"
+    config.write_text(re.sub("matmul_precision: .*", "matmul_precision: highest", config.read_text()))
+    assert main(["replay", str(folder)]) == 1
+    assert re.fullmatch("inconclusive: .*, so repeat a shorter run\n", capsys.readouterr().out)
 
 
 @pytest.mark.parametrize("tolerance", ["nan", "-1"])

@@ -1,6 +1,6 @@
 # @package _global_
 # does DiLoCo pretrain a language model as well as synchronous training? GPT-2 with 124 million parameters, 8 GPUs, equal tokens
-# It has been compiled for GPUs, but not timed; at 30 % of their peak, eight A100s would take 50 minutes per run.
+# It has not run on several GPUs; at 30 % of their peak, eight A100s would take 50 minutes per run.
 # It needs token shards in data/: see docs/tutorials/pretrain.md.
 #   distopt run -m experiment=pretrain seed=0,1,2
 defaults:

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from scripts.bench.gpu import rows
 from scripts.bench.gpu.__main__ import main
 from scripts.bench.gpu.workloads import write_inputs
 
@@ -25,3 +26,9 @@ def test_an_unknown_row_names_the_known_ones(capsys):
     with pytest.raises(SystemExit):
         main(["gpt3/distopt"])
     assert "give one of gpt2, " in capsys.readouterr().err
+
+
+def test_the_marginal_rate_leaves_out_what_every_run_costs(monkeypatch):
+    monkeypatch.setattr(rows, "_prepare", lambda row: lambda rounds: (10 + rounds, {"loss": 1}))
+    found = rows.time_row("gpt2/distopt", times=1)
+    assert (found["marginal_per_s"], found["per_s"]) == (8 * 64 * 1024, 6 * 8 * 64 * 1024 // 16)

@@ -9,6 +9,7 @@ from scripts.bench.gpu.workloads import WORKLOADS, Text, Workload
 
 MODES = {"eager": None, "compiled": "default", "graphs": "reduce-overhead"}  # of `torch.compile`
 SIDES = ("distopt", "own", *MODES)
+LONGER = 3  # times the rounds of its workload that a timed run has
 Train = Callable[[int], tuple[float, dict[str, Any]]]  # from rounds to their seconds, and facts about the run
 
 
@@ -40,10 +41,19 @@ def warm_up(row: str) -> dict[str, Any]:
 
 
 def time_row(row: str, times: int) -> dict[str, Any]:
-    """Return the median, least and most tokens or images per second of some runs, and facts about the last one."""
+    """Return the tokens or images per second of some runs, and the loss of the last one.
+
+    `per_s` is the median of whole runs, with its `range`. `marginal_per_s` counts only what they take beyond shorter
+    runs, and so leaves out that distopt saves the model.
+    """
     work, _, _ = read_row(row)
     samples = work.workers * work.window * work.rounds * work.batch
     items = samples * work.context if isinstance(work, Text) else samples
-    runs = [_prepare(row)(work.rounds) for _ in range(times)]
-    rates = [round(items / seconds) for seconds, _ in runs]
-    return {"per_s": statistics.median(rates), "range": [min(rates), max(rates)], "loss": runs[-1][1]["loss"]}
+    whole, marginal = [], []
+    for _ in range(times):
+        short_s, _ = _prepare(row)(work.rounds)
+        long_s, facts = _prepare(row)(LONGER * work.rounds)
+        whole.append(round(LONGER * items / long_s))
+        marginal.append(round((LONGER - 1) * items / (long_s - short_s)))
+    rates = {"per_s": statistics.median(whole), "range": [min(whole), max(whole)]}
+    return rates | {"marginal_per_s": statistics.median(marginal), "loss": facts["loss"]}

@@ -194,8 +194,7 @@ def _choose_columns(group: "Group", rows: "pd.DataFrame", args: argparse.Namespa
 def _shown(
     rows: "pd.DataFrame", first: str, usual: "Sequence[str]", asked: str | None, titles: "Names"
 ) -> "pd.DataFrame":
-    """Return the columns that were asked for, or the usual ones, with their intervals and the user's labels."""
-    from distopt.report.labels import relabel
+    """Return the columns that were asked for, or the usual ones, with their intervals and the methods' titles."""
     from distopt.report.table import ENDS
 
     names = [first, *(name.strip() for name in asked.split(","))] if asked else usual
@@ -203,13 +202,13 @@ def _shown(
         known = ", ".join(name for name in rows.columns if not name.endswith(ENDS))
         raise ResultsError(f"--columns {unknown[0]}: no such column; there are {known}")
     columns = dict.fromkeys(name + end for name in names for end in ("", *ENDS) if name + end in rows)
-    return rows.assign(**{first: [relabel(label, titles) for label in rows[first]]})[list(columns)]
+    named = {key: rows[key].map(titles.name_in_full, na_action="ignore") for key in (first, "reference") if key in rows}
+    return rows.assign(**named)[list(columns)]
 
 
 def _explicit(rows: "pd.DataFrame", titles: "Names") -> dict[str, str]:
     """Return headers that name metric, target and reference, as the lines above a LaTeX table are only comments."""
     from distopt.analysis.comparison.reference import join_references
-    from distopt.report.labels import relabel
 
     split, _, metric = rows["metric"].iloc[0].replace("_", " ").partition(" ")
     headers = {name: f"{name} {split}\n{metric}" for name in ("final", "best")}
@@ -218,7 +217,7 @@ def _explicit(rows: "pd.DataFrame", titles: "Names") -> dict[str, str]:
         headers["time_to_hold_s"] = f"time (s) to hold\n{metric} {target:.15g}"
         headers["updates_to_target"] = f"updates to\n{metric} {target:.15g}"
     if references := [*dict.fromkeys(rows["reference"].dropna())]:
-        against = f"vs. {relabel(join_references(references, titles.known), titles)}"
+        against = f"vs. {titles.name_in_full(join_references(references, titles.known), in_sentence=True)}"
         names = {"te_target": "TE (target)", "te_area": "TE (area)", "se_target": "SE", "difference": f"Δ {metric}"}
         headers |= {column: f"{name}\n{against}" for column, name in names.items()}
     return headers

@@ -4,6 +4,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from distopt import plugins
+from distopt.optimizers import read_own_title
+from distopt.schema.choices import read_titles
+from distopt.schema.titles import capitalize
 from distopt.training.plan.budget import Budget
 from distopt.training.plan.experiment import Experiment
 
@@ -13,7 +16,7 @@ def describe_runs(experiments: Sequence[Experiment]) -> str:
     first = experiments[0]
     config = first.config
     seeds = list(dict.fromkeys(str(experiment.seed) for experiment in experiments))
-    parts = [f"{_name_choices(config, 'optimizer', 'compression')} on {_name_choices(config, 'dataset', 'model')}"]
+    parts = [f"{_name_method(config)} on {_name_choices(config, 'dataset', 'model')}"]
     if len(seeds) < len(experiments):
         parts.append(f"{len(experiments)} runs")
     parts.append(_describe_budget(first.budget, config["clients"]["epochs"]))
@@ -22,6 +25,16 @@ def describe_runs(experiments: Sequence[Experiment]) -> str:
     if first.sizes.devices > 1:
         parts.append(f"{first.sizes.devices} devices per worker, sharding {first.sizes.sharding}")
     return " · ".join(parts)
+
+
+def _name_method(config: Mapping[str, Any]) -> str:
+    """Return the title that tables and figures give the optimizer, and the compression."""
+    name = config["optimizer"]["name"]
+    title = read_own_title(name) or plugins.short(name)
+    if packaged := read_titles("optimizer").get(name):
+        title = capitalize(packaged)
+    compression = _name_choices(config, "compression")
+    return f"{title} with {compression}" if compression else title
 
 
 def _name_choices(config: Mapping[str, Any], *groups: str) -> str:

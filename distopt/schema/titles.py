@@ -86,3 +86,8 @@ def _fill_form(form: str, key: str, settings: Mapping[str, str]) -> Title | None
         text = text.replace(field[0], part.text)
         keys += part.keys
     return Title(text, tuple(keys))
+
+
+def capitalize(title: str) -> str:
+    """Return a title as it begins a line."""
+    return title[0].upper() + title[1:]

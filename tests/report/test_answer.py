@@ -132,7 +132,7 @@ def test_a_rival_that_holds_the_target_and_ends_short_of_it_is_told(tmp_path, ca
     assert statement.startswith("ADAG leads.")
     assert re.findall(r"\w+ falls back.*", statement) == ["ADAG falls back, ending at 0.78."] * is_told
     assert main(["compare", str(tmp_path), "--target", "0.8"]) == 0
-    assert ("adag *" in capsys.readouterr().out) == is_told
+    assert ("ADAG *" in capsys.readouterr().out) == is_told
 
 
 @pytest.mark.parametrize(

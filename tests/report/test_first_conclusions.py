@@ -76,7 +76,7 @@ def test_a_printed_target_is_the_one_that_gave_the_times(tmp_path, capsys, metri
 def test_the_table_explains_what_it_shows_and_nothing_else(raced, capsys):
     assert main(["compare", str(raced)]) == 0
     printed = " ".join(capsys.readouterr().out.split())
-    assert re.findall(r"(\w+) \* 1", printed) == ["downpour"]
+    assert re.findall(r"(\w+ \w+) \* 1", printed) == ["Downpour SGD"]
     assert "window 5 (Downpour SGD) or 6 (AGN) or 7 (ADAG)" in printed
     assert "Downpour SGD: the only run became unstable and missed the target." in printed
     assert "Evaluations are too far apart" in printed

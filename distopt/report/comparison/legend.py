@@ -37,12 +37,12 @@ def explain_table(group: Group, rows: pd.DataFrame, shown: pd.DataFrame, names: 
             group.name,
             describe_group(group, names.name_in_sentence),
             *tuning.legend,
-            *_explain_ratios(group, rows, shown),
+            *_explain_ratios(group, rows, shown, names),
         ]
         lines += list_statements(list(rank_tuning(group, tuning.goal)), names)
     else:
         unequal = "; ".join(describe_unequal(read_setups(group.runs), names.name_in_sentence).values())
-        lines = [*_explain_sweep(group, rows, shown), unequal, describe_sharing(group.runs) or ""]
+        lines = [*_explain_sweep(group, rows, shown, names), unequal, describe_sharing(group.runs) or ""]
     for row in rows.to_dict("records") if "final" in shown else ():
         mean = Interval(row["final"], row["final_low"], row["final_high"])
         if is_tied(mean, row["seeds"]) and TIED not in lines:
@@ -50,11 +50,11 @@ def explain_table(group: Group, rows: pd.DataFrame, shown: pd.DataFrame, names: 
     return list(filter(None, [*lines, told(group.left_out)]))
 
 
-def _explain_sweep(group: Group, rows: pd.DataFrame, shown: pd.DataFrame) -> list[str]:
+def _explain_sweep(group: Group, rows: pd.DataFrame, shown: pd.DataFrame, names: Names) -> list[str]:
     holding = f"time to hold: the first t from which the target holds up to an evaluation at {HOLD:g} t or later"
     return [
         group.name,
-        "; ".join([_describe_target(rows), *_explain_ratios(group, rows, shown)]),
+        "; ".join([_describe_target(rows), *_explain_ratios(group, rows, shown, names)]),
         "; ".join(_explain_statistics(shown)),
         f"{holding}, unless the run explodes" if HELD in shown else "",
         f"{FELL_BACK} fell back after it first reached the target" if _find_fallbacks(rows, shown).any() else "",
@@ -75,12 +75,13 @@ def _find_fallbacks(rows: pd.DataFrame, shown: pd.DataFrame) -> "pd.Series[bool]
     return (holds_later | ends_short) & bool(shown.columns.isin(NEED_TARGET).any())
 
 
-def name_reference(group: Group, rows: pd.DataFrame) -> str:
+def name_reference(group: Group, rows: pd.DataFrame, names: Names) -> str:
     """Return what the ratios of rows are relative to."""
     references = [*dict.fromkeys(rows["reference"].dropna())]
-    if len(references) > 1:
-        return f"over {join_references(references, group.known_labels)} on the same workload"
-    return f"over {references[0]}" if references else "not available, there is no reference in this group"
+    if not references:
+        return "not available, there is no reference in this group"
+    shared = names.name_in_full(join_references(references, group.known_labels), in_sentence=True)
+    return f"over {shared} on the same workload" if len(references) > 1 else f"over {shared}"
 
 
 def _describe_target(rows: pd.DataFrame) -> str:
@@ -90,7 +91,7 @@ def _describe_target(rows: pd.DataFrame) -> str:
     return f"{first['metric']}, target {'<=' if first['better'] == 'lower' else '>='} {first['target']:.15g}"
 
 
-def _explain_ratios(group: Group, rows: pd.DataFrame, shown: pd.DataFrame) -> list[str]:
+def _explain_ratios(group: Group, rows: pd.DataFrame, shown: pd.DataFrame, names: Names) -> list[str]:
     terms = []
     if "te_target" in shown:
         terms.append("TE: temporal efficiency (target: by the first crossing)")
@@ -100,7 +101,7 @@ def _explain_ratios(group: Group, rows: pd.DataFrame, shown: pd.DataFrame) -> li
         terms.append("SE: statistical efficiency")
     if not terms and ("difference" in shown or "verdict" in shown):
         terms.append("difference: excess of the final value")
-    return [f"{', '.join(terms)} {name_reference(group, rows)}"] if terms else []
+    return [f"{', '.join(terms)} {name_reference(group, rows, names)}"] if terms else []
 
 
 def _explain_statistics(shown: pd.DataFrame) -> list[str]:

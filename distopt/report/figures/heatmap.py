@@ -60,7 +60,9 @@ def efficiency_figure(configurations: Sequence[Configuration], matrix: Array, me
         axes.set_title(wrap_heading(title), loc="left")
     figure.suptitle(f"temporal efficiency ({metric})", fontsize=9)
     _bar(figure, image, figure.axes, lambda value: f"{2**value:.2f}")
-    add_caption(figure, configurations)
+    add_caption(
+        figure, configurations, "a ratio of the areas under two curves over time; above 1, the row's method is better"
+    )
     return figure
 
 

@@ -64,9 +64,13 @@ def staleness_figure(configurations: Sequence[Configuration]) -> Figure | None:
     for axes in lowest_panels.values():
         axes.xaxis.set_tick_params(labelbottom=True)
         axes.set_xlabel("staleness (updates)", fontsize=7)
-    figure.supylabel("fraction of commits", fontsize=8)
+    figure.supylabel("share of the workers' results", fontsize=8)
     fresh = [wrap(each.label, 200) for each in every if each not in configurations]
-    notes = [note, f"no stale commit: {', '.join(fresh)}" if fresh else ""]
+    notes = [
+        "staleness: how often the global model changed while a worker computed",
+        note,
+        f"never stale: {'; '.join(fresh)}" if fresh else "",
+    ]
     add_caption(figure, every, " · ".join(filter(None, notes)))
     return figure
 

@@ -23,6 +23,7 @@ ABSENCE_LOOKS: dict[str, dict[str, Any]] = {
     "lost work": {"facecolor": "#f2b8b0"},
     "absent": {"facecolor": "white", "hatch": "//////"},
 }
+VISIBLE = 1e-4  # of the shown time; the legend leaves out what is never longer
 STRETCH = 6  # how many times as much time is shown at most, so that the first absence is seen
 
 
@@ -67,7 +68,8 @@ def timeline_figure(configurations: Sequence[Configuration]) -> Figure | None:
     panels[-1].set(xlim=(begin, end), xlabel=x_label("time", [c.runs[0] for c in shown]))
     figure.supylabel("worker", fontsize=8)
     handles = [handle for axes in reversed(panels) for handle in list_entries(axes)]
-    add_legend(figure, [*{handle.get_label(): handle for handle in handles}.values()])
+    by_label = {handle.get_label(): handle for handle in handles}
+    add_legend(figure, [by_label[name] for name in ("compute", *LOOKS, *ABSENCE_LOOKS) if name in by_label])
     few = f"first {most} workers · " if any(c.runs[0].commits["worker"].nunique() > most for c in shown) else ""
     add_caption(figure, shown, f"{few}first seed; compute has the colour of its method")
     return figure
@@ -129,7 +131,8 @@ def _draw(axes: Axes, rows: Mapping[int, Spans], shade: Color, end: float) -> No
         for name, look in {"compute": shade, **LOOKS}.items():
             bars = getattr(each, name)
             bars = bars[bars[:, 0] < end]
-            axes.broken_barh(bars.tolist(), (row - 0.4, 0.8), facecolor=look, label=name if row == 0 else None)
+            is_visible = (bars[:, 1] > VISIBLE * end).any()
+            axes.broken_barh(bars.tolist(), (row - 0.4, 0.8), facecolor=look, label=name if is_visible else None)
             if name == "compute":
                 axes.vlines(bars[:, 0], row - 0.4, row + 0.4, color="white", linewidth=0.4)
     axes.set_ylim(len(rows) - 0.4, -0.6)

@@ -33,7 +33,7 @@ def _declare(key: str, *, extra: bool = False) -> Column:
 
 
 MAIN = ["seeds", "status", "health", "final", "time_to_target_s", "time_to_hold_s", "lost_target", "slowdown"]
-MAIN += ["success_rate", "hold_rate", "reference", "te_target", "te_area", "difference", "verdict"]
+MAIN += ["success_rate", "hold_rate", "reference", "te_area", "difference", "verdict"]
 CONFIGURATIONS = [_declare(key, extra=key not in MAIN) for key in OF_CONFIGURATIONS]
 RUNS = list(map(_declare, ("seed", "status", "final", "best", "time_s", "updates", "epochs", "total_s", "started")))
 

@@ -186,7 +186,7 @@ def test_a_miss_counts_as_twice_the_slowest_run_and_a_missed_condition_as_slower
     rows, (_, text) = judge(request_of_toy, unsteady, missing)
     np.testing.assert_allclose(rows.query("optimizer == 'unsteady'")["gain"], 0.5 ** (1 / 3))
     assert rows.query("optimizer == 'missing'")[["gain", "score", "verdict"]].to_numpy().tolist() == [
-        [2, 0, "faster"],
+        [pytest.approx(2, rel=1e-12), 0, "faster"],
         [0, 0, "slower"],
     ]
     assert "it misses the target in 1 of 1 conditions" in text

@@ -43,7 +43,7 @@ def test_loss_is_better_when_smaller(tmp_path):
 def test_a_higher_loss_is_no_gain(tmp_path, capsys):
     make(tmp_path, {"agn": [0.04], "adag": [0.08]})
     table = read_table(tmp_path, capsys, "--metric", "loss", "--reference", "adag", "--columns", "final,difference")
-    assert "difference: excess of the final value over adag" in table
+    assert "difference: excess of the final value over ADAG" in table
     assert "agn 1.600 0.4000" in table
 
 

@@ -283,7 +283,7 @@ def test_staleness_has_no_panel_without_a_stale_commit(tmp_path):
     assert staleness_figure([fresh]) is None
     figure = staleness_figure([fresh, stale])
     assert [axes.get_title(loc="left") for axes in figure.axes] == ["AGN"]
-    assert "no stale commit: ADAG" in figure.get_supxlabel()
+    assert "never stale: ADAG" in figure.get_supxlabel()
 
 
 @pytest.mark.slow
@@ -323,7 +323,9 @@ def test_timeline_has_a_panel_per_configuration_and_a_row_per_worker(tmp_path):
     for axes, name in zip(figure.axes, ("adag", "agn"), strict=True):
         assert len(axes.get_yticklabels()) == 4
         assert tuple(axes.collections[0].get_facecolor()[0][:3]) == color(name)
-    assert [text.get_text() for text in figure.legends[0].get_texts()] == ["compute", "wait", "exchange"]
+    assert [text.get_text() for text in figure.legends[0].get_texts()] == ["compute", "exchange"], "nobody waits"
+    slower = configurations(tmp_path / "slower", commit_rows=folders.commits().assign(server_s=0.0, exchange_s=0.05))
+    assert "wait" in [text.get_text() for text in timeline_figure(slower).legends[0].get_texts()]
     assert "first" not in figure.get_supxlabel().replace("first seed", "")
     many = configurations(tmp_path / "many", commit_rows=folders.commits(workers=20))
     assert "first 16 workers" in timeline_figure(many).get_supxlabel()

@@ -68,7 +68,7 @@ def rows(page, section):
 def test_everything_is_shown_at_first(page):
     assert len(traces(page)) == 7  # six configurations and the run that diverged
     assert (rows(page, "#configurations"), rows(page, "#runs")) == (7, 13)
-    assert "dynsgd workers=4, seed 0: diverged" in traces(page)
+    assert "DynSGD, 4 workers, seed 0: diverged" in traces(page)
     assert page.locator("#trend .scatterlayer .trace").count() == 4
 
 
@@ -76,7 +76,7 @@ def test_the_axis_changes_what_the_curves_are_drawn_over(page):
     ends = {"time": 20, "updates": 200, "samples": 64_000, "bytes": 800_000, "epochs": 64}
     for name, end in ends.items():
         page.locator(f"#axes input[value={name}]").check()
-        line = page.evaluate("document.querySelector('#chart').data.find((each) => each.name === 'agn workers=4')")
+        line = page.evaluate("document.querySelector('#chart').data.find((each) => each.name === 'AGN, 4 workers')")
         assert line["x"][-1] == end
         title = page.locator("#chart .xtitle").text_content()
         assert {"time": "simulated time (s)", "epochs": "epochs"}.get(name, title) == title
@@ -131,10 +131,10 @@ def test_the_chart_takes_the_axes_of_the_first_figure_only_on_request(browser, t
 
 
 def test_an_optimizer_can_be_switched_off_and_on(page):
-    page.locator("#optimizers input[value=adag]").uncheck()
-    assert {name.split()[0] for name in traces(page)} == {"agn", "aeasgd", "dynsgd"}
+    page.locator("#optimizers input[value=ADAG]").uncheck()
+    assert {name.split(", ")[0] for name in traces(page)} == {"AGN", "AEASGD", "DynSGD"}
     assert rows(page, "#configurations") == 5
-    assert "adag" not in page.locator("#legend").text_content()
+    assert "ADAG" not in page.locator("#legend").text_content()
     page.get_by_role("button", name="Show all").click()
     assert len(traces(page)) == 7
 
@@ -150,19 +150,19 @@ def test_chips_have_the_colours_of_their_curves_and_no_two_the_same(browser, tmp
     curves = dict(shown.evaluate(lines))
     shown.close()
     assert wrong == []
-    assert tuple(chips) == names
+    assert tuple(chips) == ("ADAG", "AEASGD", "AGN", "Downpour SGD", "DynSGD")
     assert len(set(chips.values())) == len(names)
     for name, told in chips.items():
-        red, green, blue = (int(curves[f"{name} workers=4"][i : i + 2], 16) for i in (1, 3, 5))
+        red, green, blue = (int(curves[f"{name}, 4 workers"][i : i + 2], 16) for i in (1, 3, 5))
         assert told == f"rgb({red}, {green}, {blue})"
 
 
 def test_filters_narrow_tables_and_curves(page):
     page.locator("[data-facet=workers]").select_option("16")
-    assert traces(page) == ["adag workers=16", "aeasgd workers=16", "agn workers=16"]
+    assert traces(page) == ["ADAG, 16 workers", "AEASGD, 16 workers", "AGN, 16 workers"]
     page.locator("#search").fill("AGN")
     expect(page.locator("#count")).to_have_text("1 of 7 configurations, 2 of 13 runs")
-    assert traces(page) == ["agn workers=16"]
+    assert traces(page) == ["AGN, 16 workers"]
     page.locator("#search").fill("no such row")
     expect(page.locator("#count")).to_have_text("0 of 7 configurations, 0 of 13 runs")
     assert traces(page) == []
@@ -173,7 +173,7 @@ def test_lines_over_a_setting_differ_in_colour_and_are_named_below_their_chart(b
     shown, wrong = show(browser, write_page(compare_runs(loaded), [], tmp_path))
     for setting, other, values in (("workers", "window", range(1, 8)), ("window", "workers", (4, 16))):
         shown.locator("#setting").select_option(setting)
-        assert shown.locator("#trend-legend span").all_text_contents() == [f"agn {other}={value}" for value in values]
+        assert shown.locator("#trend-legend span").all_text_contents() == [f"AGN {other}={value}" for value in values]
         colours = shown.evaluate("document.querySelector('#trend').data.map((each) => each.line.color)")
         assert len(set(colours)) == len(values)
     assert shown.locator("#trend .legend").count() == 0
@@ -194,15 +194,15 @@ def test_tables_are_sorted_by_value_and_missing_is_last(page):
     heading = page.locator("#configurations th:visible", has_text="time to target")
     first = page.locator("#configurations tbody:visible tr th").first
     heading.get_by_role("button").click()
-    assert first.text_content() == "adag workers=4"
+    assert first.text_content() == "ADAG, 4 workers"
     assert heading.get_attribute("aria-sort") == "ascending"
     heading.get_by_role("button").click()
-    assert first.text_content() == "dynsgd workers=4"  # it has diverged before the target: infinite
+    assert first.text_content() == "DynSGD, 4 workers"  # it has diverged before the target: infinite
 
 
 def test_another_problem_is_a_page_of_its_own(page):
     page.locator("#group").select_option("1")
-    assert traces(page) == ["agn"]
+    assert traces(page) == ["AGN"]
     assert (rows(page, "#configurations"), rows(page, "#runs")) == (1, 1)
     assert page.locator("#trends").is_hidden()
     assert "batch size 64" in page.locator(".caption:visible").inner_text()
@@ -234,8 +234,8 @@ def test_it_looks_like_a_chart_at_every_width(browser, file, settings):
 
 def test_each_worker_count_has_a_panel(page):
     traces = page.evaluate("document.querySelector('#chart').data.map((each) => [each.name, each.xaxis ?? 'x'])")
-    panels = {(name.split()[1], axis) for name, axis in traces if name.startswith("a")}
-    assert panels == {("workers=4", "x"), ("workers=16", "x2")}
+    panels = {(name.split(", ")[1], axis) for name, axis in traces if name.startswith("A")}
+    assert panels == {("4 workers", "x"), ("16 workers", "x2")}
 
 
 def test_names_from_runs_are_text(browser, tmp_path):

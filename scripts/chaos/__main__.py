@@ -5,7 +5,7 @@ import json
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from distopt.config import compose
+from distopt.schema.run import RELEASE
 from distopt.system.files import programs
 from scripts.chaos.account import Account, frame
 from scripts.chaos.page import summary, write
@@ -49,8 +49,8 @@ def _read_accounts(kept: Path) -> dict[str, Account]:
 
 def _accounts(asked: Sequence[Scene], kept: Path) -> Iterator[Account]:
     """Yield the account of each scene; play those that have no sound one of this release."""
-    release = compose([]).release
-    earlier = {name: a for name, a in _read_accounts(kept).items() if a.sound and a.release == release}
+
+    earlier = {name: a for name, a in _read_accounts(kept).items() if a.sound and a.release == RELEASE}
     for scene in asked:
         if scene.name not in earlier:
             earlier[scene.name] = one = play(scene)

@@ -155,7 +155,8 @@ def test_a_command_that_reads_keeps_them_apart_too():
     assert len({*re.findall(r"code=@\w+", str(versions))}) == 2
     assert list_rankings(pd.read_csv(next(Path("out").rglob("plots/comparison.csv")))) == [alone, versions]
     page = Path("out/report.html").read_text()
-    assert all(version in page for version in versions)
+    titles = re.findall(r'<tr data-configuration="\d+">\s*<th scope="row"><i[^>]*></i>([^<]*)', page)
+    assert set(re.findall(r"@\w+", str(titles))) == set(re.findall(r"code=(@\w+)", str(versions)))
     groups = {group.replace("read_files=", "read files ") for group in rows["group"]}
     assert len(groups) == 2
     assert groups <= set(re.findall(r"<option[^>]*>([^<]*)", page))

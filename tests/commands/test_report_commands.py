@@ -24,13 +24,14 @@ def sweep(tmp_path):
 def test_compare_prints_a_row_per_configuration(sweep, capsys, format):
     assert call(compare, sweep, "--format", format) == 0
     lines = capsys.readouterr().out.splitlines()
-    assert sum(line.lstrip("| ,").startswith(("agn", "adag")) for line in lines) == 2
+    names = ("agn", "adag") if format == "csv" else ("AGN", "ADAG")
+    assert sum(line.lstrip("| ,").startswith(names) for line in lines) == 2
 
 
 @pytest.mark.slow
 def test_compare_says_what_the_target_is(sweep, capsys):
     call(compare, sweep, "--target", "0.5", "--reference", "agn")
-    assert "validation accuracy, target >= 0.5; TE: temporal efficiency over agn" in capsys.readouterr().out
+    assert "validation accuracy, target >= 0.5; TE: temporal efficiency over AGN" in capsys.readouterr().out
 
 
 @pytest.mark.slow
@@ -53,8 +54,7 @@ def test_a_run_without_a_result_is_in_every_table(sweep, capsys, format, status)
     folders.write(sweep / "z", settings=settings, facts=facts, **empty)
     assert call(compare, sweep, "--format", format) == 0
     printed = capsys.readouterr().out
-    assert "downpour" in printed
-    assert status in printed
+    assert any(line.lstrip("| ").startswith("Downpour SGD ") and status in line for line in printed.splitlines())
 
 
 @pytest.mark.slow
@@ -140,7 +140,7 @@ def test_compare_shows_what_it_can_and_exits_with_an_error(sweep, capsys):
     (sweep / "agn-0" / "evals.parquet").write_bytes(b"")
     assert call(compare, sweep) == 1
     printed = capsys.readouterr()
-    assert "agn" in printed.out
+    assert "AGN" in printed.out
     assert "agn-0/evals.parquet" in printed.err
     assert "1 skipped, 3 compared" in printed.err
 

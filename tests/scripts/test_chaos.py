@@ -1,13 +1,17 @@
 """The short form of `make chaos`: two disturbed runs on real processes, and how their accounts are made."""
 
+import json
 import random
 from pathlib import Path
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
 
 import distopt
 from distopt.runs.results import load
+from distopt.schema.run import RELEASE
+from scripts.chaos import __main__ as command
 from scripts.chaos.account import Account, account, interval
 from scripts.chaos.disturb import disturbed, plan
 from scripts.chaos.page import summary, write
@@ -87,3 +91,15 @@ def test_the_page_says_what_was_found_and_keeps_the_rest(tmp_path: Path) -> None
     assert "outside that interval, with `replace`: easgd\n" in text
     assert "| easgd | replace | 2 | 0 | 3 | 110 | 100 | 1 | 0 | different | 0.500 | 0.800 | 1.000 |  |" in text
     assert summary([good])[0] == "1 runs, 5 faults (3 call: late, 2 worker killed)"
+
+
+def test_a_sound_account_of_this_release_is_not_made_again(tmp_path, monkeypatch):
+    def make(name, release):
+        return Account(name, "replace", {}, 1, 1, 0, 0, True, 0.9, None, [], 0, release)
+
+    kept = tmp_path / "accounts.jsonl"
+    kept.write_text("".join(json.dumps(each._asdict()) + "\n" for each in (make("ace", RELEASE), make("adag", "0.10"))))
+    played = []
+    monkeypatch.setattr(command, "play", lambda scene: played.append(scene.name) or make(scene.name, RELEASE))
+    list(command._accounts([SimpleNamespace(name=name) for name in ("ace", "adag")], kept))
+    assert played == ["adag"]

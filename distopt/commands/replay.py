@@ -205,8 +205,8 @@ def _explain_rounding(recorded: "Run", *, on_gpu: bool) -> str | None:
     """Return why no repetition rounds as the run did, and the remedy; None if one does."""
     if on_gpu and recorded.config.get("matmul_precision") not in ("highest", "float32"):
         return "TF32 rounding alone can do that, so repeat with matmul_precision=highest"
-    if on_gpu:
-        return "a GPU adds in a varying order, and training can amplify that so far, so repeat a shorter run"
+    if on_gpu or _sums_in_another_order(recorded):
+        return "the run added in another order, and training can amplify that rounding so far, so repeat a shorter run"
     if _is_vectorized(recorded) and (recorded.info.get("trained_together") or recorded.status == "interrupted"):
         cause = "was interrupted" if recorded.status == "interrupted" else "was vectorized together with others"
         return f"the run {cause}, and training can amplify rounding that far, so repeat it with launcher.width=1"

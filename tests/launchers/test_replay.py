@@ -3,6 +3,7 @@
 import json
 import re
 from pathlib import Path
+from types import SimpleNamespace
 
 import numpy as np
 import pandas as pd
@@ -10,6 +11,7 @@ import pytest
 
 import distopt
 from distopt.cli import main
+from distopt.commands.replay import _explain_rounding
 from distopt.errors import ResultsError
 from distopt.launchers.replay import differences
 from distopt.launchers.trace import Trace, read
@@ -259,3 +261,12 @@ def test_a_model_with_boolean_state_is_replayed(tmp_path, capsys):
         assert any(array.dtype == bool for array in arrays.values())
     assert main(["replay", str(run.folder)]) == 0
     assert "identical" in capsys.readouterr().out
+
+
+def test_the_rounding_of_a_real_all_reduce_is_no_proof_of_a_fault():
+    def explain(all_reduced):
+        run = SimpleNamespace(config={"launcher": {"name": "ray"}}, info={}, all_reduced=all_reduced)
+        return _explain_rounding(run, on_gpu=False)
+
+    assert "added in another order" in explain(True)
+    assert explain(False) is None

@@ -1,4 +1,5 @@
 import json
+import re
 import subprocess
 import sys
 
@@ -26,6 +27,12 @@ def test_compare_prints_a_row_per_configuration(sweep, capsys, format):
     lines = capsys.readouterr().out.splitlines()
     names = ("agn", "adag") if format == "csv" else ("AGN", "ADAG")
     assert sum(line.lstrip("| ,").startswith(names) for line in lines) == 2
+
+
+def test_the_rows_of_an_only_optimizer_have_its_title_too(tmp_path, capsys):
+    assert call(compare, folders.sweep(tmp_path, ["agn"], workers=(4, 16)), "--columns", "reference") == 0
+    rows = [re.split("  +", line.strip()) for line in capsys.readouterr().out.splitlines()[-2:]]
+    assert rows == [["AGN, 4 workers", "AGN, 4 workers"], ["AGN, 16 workers", "AGN, 4 workers"]]
 
 
 @pytest.mark.slow

@@ -50,6 +50,11 @@ def test_a_search_that_missed_counts_as_much_as_one_that_did_not():
     assert np.isnan(row["speedup_low"])
 
 
+def test_no_speed_up_is_known_where_one_worker_misses_the_target():
+    alone, missed = (make_search(label, 0, make_result(1, [1, 1], [None])) for label in ("one worker", "lost"))
+    assert tabulate([alone, missed, LOCAL[0]])["speedup"].isna().all()
+
+
 def test_a_trained_setting_counts_only_under_its_condition():
     trained = make_search("buffered", 0, make_result(4, [None, 1], [300, 300, 300], basis=TRAINED))
     rows = tabulate([ALONE[0], trained]).assign(goal=PROBLEM.describe_goal(1))

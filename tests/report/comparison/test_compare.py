@@ -44,7 +44,7 @@ def test_a_higher_loss_is_no_gain(tmp_path, capsys):
     make(tmp_path, {"agn": [0.04], "adag": [0.08]})
     table = read_table(tmp_path, capsys, "--metric", "loss", "--reference", "adag", "--columns", "final,difference")
     assert "difference: excess of the final value over ADAG" in table
-    assert "agn 1.600 0.4000" in table
+    assert "AGN 1.600 0.4000" in table
 
 
 def test_half_of_the_seeds_not_reaching_the_target_is_not_hidden(tmp_path):

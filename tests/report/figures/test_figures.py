@@ -324,7 +324,8 @@ def test_timeline_has_a_panel_per_configuration_and_a_row_per_worker(tmp_path):
         assert len(axes.get_yticklabels()) == 4
         assert tuple(axes.collections[0].get_facecolor()[0][:3]) == color(name)
     assert [text.get_text() for text in figure.legends[0].get_texts()] == ["compute", "exchange"], "nobody waits"
-    slower = configurations(tmp_path / "slower", commit_rows=folders.commits().assign(server_s=0.0, exchange_s=0.05))
+    queued = folders.commits().assign(time_s=lambda rows: 0.45 + 0.4 * rows.groupby("worker").cumcount())
+    slower = configurations(tmp_path / "slower", commit_rows=queued)
     assert "wait" in [text.get_text() for text in timeline_figure(slower).legends[0].get_texts()]
     assert "first" not in figure.get_supxlabel().replace("first seed", "")
     many = configurations(tmp_path / "many", commit_rows=folders.commits(workers=20))

@@ -41,6 +41,7 @@ os.environ.setdefault("XLA_FLAGS", " ".join(XLA_FLAGS))
 os.environ.update(WANDB_ERROR_REPORTING="false", WANDB_MODE="offline", MLFLOW_DISABLE_TELEMETRY="true")
 # Idle threads of OpenMP and OpenBLAS would spin on the core that another test needs.
 os.environ.update(OMP_WAIT_POLICY="PASSIVE", OPENBLAS_NUM_THREADS="1")
+os.environ.pop("HF_HUB_ETAG_TIMEOUT", None)  # the hubs of tests are local, and httpcore2 overflows beyond 24 days
 os.environ["RAY_ENABLE_AUTO_CONNECT"] = "0"  # or a stray call starts Ray without distopt's guards
 os.environ["RAY_worker_niceness"] = "0"  # noqa: SIM112 - or real workers wait for the tests that run beside them
 

@@ -222,13 +222,13 @@ function openTrends() {
 
 /** The configurations of each line: those that differ only in the setting. */
 function trendLines(setting, indices) {
-  const { configurations, facets } = group();
+  const { configurations, facets, facet_titles: titles } = group();
   const lines = new Map();
   for (const i of indices) {
     if (facets[setting][i] === null) continue;
     const others = Object.keys(facets).filter((key) => key !== setting && facets[key][i] !== null)
-      .map((key) => `${key}=${facets[key][i]}`);
-    const name = [configurations[i].optimizer, ...others].join(" ");
+      .map((key) => titles[key][facets[key][i]]);
+    const name = [configurations[i].optimizer, ...others].join(", ");
     lines.set(name, [...(lines.get(name) ?? []), i]);
   }
   return lines;

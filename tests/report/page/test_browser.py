@@ -171,9 +171,9 @@ def test_filters_narrow_tables_and_curves(page):
 def test_lines_over_a_setting_differ_in_colour_and_are_named_below_their_chart(browser, tmp_path):
     loaded, _ = load_all([folders.sweep(tmp_path / "runs", ["agn"], workers=(4, 16), windows=range(1, 8))])
     shown, wrong = show(browser, write_page(compare_runs(loaded), [], tmp_path))
-    for setting, other, values in (("workers", "window", range(1, 8)), ("window", "workers", (4, 16))):
+    for setting, name, values in (("workers", "AGN, window {}", range(1, 8)), ("window", "AGN, {} workers", (4, 16))):
         shown.locator("#setting").select_option(setting)
-        assert shown.locator("#trend-legend span").all_text_contents() == [f"AGN {other}={value}" for value in values]
+        assert shown.locator("#trend-legend span").all_text_contents() == [name.format(value) for value in values]
         colours = shown.evaluate("document.querySelector('#trend').data.map((each) => each.line.color)")
         assert len(set(colours)) == len(values)
     assert shown.locator("#trend .legend").count() == 0

@@ -52,7 +52,9 @@ def test_a_file_inherits_spaces_and_its_runs_do_not_have_them(tmp_path, own, exp
     (tmp_path / "optimizer" / "mine.yaml").write_text(f"defaults: [adag, _self_]\n{own}\n")
     spaces = declared(Overrides.parse(["optimizer=mine"]), str(tmp_path)).spaces
     assert spaces.without("local") == {f"optimizer.{key}": value for key, value in expected.items()}
-    assert compose_unchecked(["optimizer=mine"], str(tmp_path)) == compose_unchecked(["optimizer=adag"])
+    mine = compose_unchecked(["optimizer=mine"], str(tmp_path))
+    assert mine == compose_unchecked(["optimizer=adag"], str(tmp_path))
+    assert mine.optimizer == compose_unchecked(["optimizer=adag"]).optimizer
 
 
 @pytest.mark.slow

@@ -105,7 +105,7 @@ def test_an_mlp_with_a_softmax_learns_a_channels_first_file_and_a_stored_run_pre
     assert score(run) == pytest.approx(float(nll_loss(module(x).log(), y)), rel=1e-4)
     np.testing.assert_allclose(run.predict_proba(x.numpy()), module(x), atol=1e-5)
     (run.folder / "config.yaml").write_text(yaml.safe_dump({k: v for k, v in run.config.items() if k != "adapter"}))
-    info = {key: value for key, value in run.info.items() if key != "state_dict"}
+    info = {key: value for key, value in run.info.items() if key not in ("state_dict", "call")}
     (run.folder / "run.json").write_text(json.dumps(info))
     old, expected = distopt.load(run.folder, trust_code=True), module(x.movedim(-1, 1)).softmax(1).numpy()
     np.testing.assert_allclose(old.predict_proba(x.numpy()), expected, atol=1e-5)

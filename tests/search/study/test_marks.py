@@ -62,3 +62,18 @@ def test_any_code_refuses_a_workload_of_another_release_and_keeps_it(tmp_path, c
     assert main(["tune", str(tmp_path / "study.yaml"), f"output={tmp_path / 'out'}", "--any-code"]) == 1
     assert "another release has searched booth" in capsys.readouterr().err
     assert stored.read_text() == '{"asked": "b07d"}'
+
+
+def test_any_code_keeps_the_seeds_that_the_final_stage_added(tmp_path, monkeypatch):
+    noisy = "launcher=sim model=quadratic model.noise=0.3 dataset=none workers=2 local=sgd optimizer.window=2"
+    search = "steps=100 metric=loss target=null seeds=1 local.learning_rate=0.02,0.05 trials=2"
+    study = f"optimizers: [sequential, averaging]\nworkloads:\n  noisy: {noisy} {search}\n"
+    (tmp_path / "study.yaml").write_text(study)
+    command = ["tune", str(tmp_path / "study.yaml"), f"output={tmp_path / 'out'}"]
+    assert main(command) == 0
+    assert "final, 6 seeds" in (tmp_path / "out" / "trials.log").read_text()
+    table = (tmp_path / "out" / "workloads.csv").read_text()
+
+    monkeypatch.setattr("distopt.search.study.marks.code_of", lambda config: "other")
+    assert main([*command, "--any-code"]) == 0
+    assert (tmp_path / "out" / "workloads.csv").read_text() == table

@@ -2,6 +2,7 @@
 
 import argparse
 import math
+import os
 import shutil
 import sys
 from collections.abc import Callable, Mapping, Sequence
@@ -38,9 +39,18 @@ def count(text: str) -> int:
     return int(value)
 
 
+def refuse_setting(text: str) -> str:
+    """Return a path, unless it is one of the settings that caveats recommend for a sweep or tuning."""
+    key, is_setting, value = text.partition("=")
+    if is_setting and key in ("target", "cost", "metric") and not os.path.exists(text):
+        raise argparse.ArgumentTypeError(f"{text} is a setting of `run -m` and `tune`; here, write --{key} {value}")
+    return text
+
+
 def add_runs(parser: argparse.ArgumentParser, reference: str) -> None:
     """Declare which runs a command reads, and what it compares of them; `reference` says what is relative to one."""
-    parser.add_argument("paths", nargs="+", metavar="DIR", help="a run's or tuning's folder, or a parent folder")
+    about = "a run's or tuning's folder, or a parent folder"
+    parser.add_argument("paths", nargs="+", type=refuse_setting, metavar="DIR", help=about)
     parser.add_argument("--reference", help=f"run, configuration or optimizer that {reference} relative to")
     parser.add_argument(
         "--target",

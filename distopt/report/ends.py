@@ -17,6 +17,8 @@ from distopt.system.terminal import wrapped
 if TYPE_CHECKING:
     from distopt.runner.sweep import End
 
+SAMPLE_LINES = 4  # of a language model's text in a summary
+
 
 def summary(run: Run, arguments: Sequence[str] | None = None, width: int | None = None) -> str:
     """Return how a run ended, its result, time and staleness, and any problems; if it never trained, only the end.
@@ -36,6 +38,7 @@ def summary(run: Run, arguments: Sequence[str] | None = None, width: int | None 
         lines = [part for line in lines for part in wrapped(line, width, " " * 14)]
     shown = run.folder / SHOWN
     sample = _printable(shown.read_bytes().decode(errors="replace")) if shown.is_file() else []
+    sample = [line for line in sample if line.strip()][:SAMPLE_LINES]
     written = ["", f"  a sample of what it writes ({SHOWN}):", *(f"    {line}" for line in sample)] if sample else []
     command = None if arguments is None else longer_command(run, arguments, checkpoints.exists(run.folder))
     longer = ["to train for longer:", f"  {command}"] if command else []

@@ -5,6 +5,7 @@ from typing import Any
 
 from distopt import plugins
 from distopt.optimizers import read_own_title
+from distopt.runs.code import short_name
 from distopt.schema.choices import read_titles
 from distopt.schema.titles import capitalize
 from distopt.training.plan.budget import Budget
@@ -30,7 +31,7 @@ def describe_runs(experiments: Sequence[Experiment]) -> str:
 def _name_method(config: Mapping[str, Any]) -> str:
     """Return the title that tables and figures give the optimizer, and the compression."""
     name = config["optimizer"]["name"]
-    title = read_own_title(name) or plugins.short(name)
+    title = read_own_title(name) or short_name(name)
     if packaged := read_titles("optimizer").get(name):
         title = capitalize(packaged)
     compression = _name_choices(config, "compression")

@@ -4,6 +4,7 @@ import json
 import operator
 import os
 import platform
+import re
 import shutil
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
@@ -20,6 +21,7 @@ from distopt.system.files.bundle import FOLDER, Bundle
 from distopt.system.files.places import list_moved
 from distopt.system.files.untrusted import BROKEN, read_mapping, reason, regular
 
+_SOURCE = re.compile(r"""["']?(?:.*:(?P<function>\w+)|(?:.*/)?(?P<file>[^/]+)\.py)["']?""")
 INDEX = "index.json"
 
 
@@ -76,6 +78,12 @@ def read_copies(folder: Path, config: Mapping[str, Any]) -> dict[str, Bundle]:
     except BROKEN as error:
         way = "restore it, or remove it to use the original files"
         raise ResultsError(f"{folder / FOLDER}: the run's code cannot be read ({reason(error)}); {way}") from None
+
+
+def short_name(optimizer: str) -> str:
+    """Return an optimizer's function, or else its file: `signum` for `./mine.py:signum`."""
+    found = _SOURCE.fullmatch(optimizer)
+    return found["function"] or found["file"] if found else optimizer
 
 
 def remove_folder(name: str) -> str:

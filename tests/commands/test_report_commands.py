@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 
 from distopt import compare as comparison
-from distopt.commands import compare, plot
+from distopt.commands import compare, plot, report
 from scripts.tools import folders
 from tests.commands.calls import call
 
@@ -208,3 +208,17 @@ def test_help_needs_no_heavy_import():
     code += "print({'pandas', 'matplotlib'} & set(sys.modules))"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert done.stdout.strip() == "set()"
+
+
+@pytest.mark.parametrize("command", [compare, plot, report])
+@pytest.mark.parametrize("setting", ["target=0.9", "cost=bytes", "metric=loss"])
+def test_a_setting_from_a_caveat_is_refused_with_its_option(command, setting, tmp_path, capsys):
+    with pytest.raises(SystemExit):
+        call(command, tmp_path, setting)
+    assert f"here, write --{setting.replace('=', ' ')}" in capsys.readouterr().err
+
+
+def test_a_folder_may_be_named_like_a_setting(sweep, monkeypatch):
+    monkeypatch.chdir(sweep.parent)
+    sweep.rename("target=0.9")
+    assert call(compare, "target=0.9") == 0

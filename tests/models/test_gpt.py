@@ -145,6 +145,8 @@ def test_a_sample_of_text_is_kept_and_shown(tmp_path: Path, text: str, monkeypat
     assert "a sample of what it writes (sample.txt):" in told
     (runs[0].folder / "sample.txt").write_bytes(b"the owl\x1b[31m\xff\nand the cat\r")
     assert summary(runs[0]).splitlines()[-2:] == ["    the owl\ufffd[31m\ufffd", "    and the cat\ufffd"]
+    (runs[0].folder / "sample.txt").write_text("\n \n".join("abcdefg"))
+    assert summary(runs[0]).partition("(sample.txt):\n")[2].splitlines() == ["    a", "    b", "    c", "    d"]
     ensemble = distopt.run([*RUN, text, "launcher=sim", "optimizer=ensemble", f"output={tmp_path / 'c'}"])
     assert not (ensemble.folder / "sample.txt").exists()
 

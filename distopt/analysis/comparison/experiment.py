@@ -12,11 +12,11 @@ from distopt.analysis.comparison.contention import describe_sharing
 from distopt.analysis.comparison.grouping import Configuration, Group, find_owner, find_unequal, flatten
 from distopt.analysis.comparison.inputs import name_inputs
 from distopt.analysis.labels import natural_key
-from distopt.analysis.names import short_name, short_names
+from distopt.analysis.names import short_names
 from distopt.analysis.setups import CLOCK, Settings, Setup, find_shared, join_requests
 from distopt.errors import listed
 from distopt.records import EVALUATED, split_prefix
-from distopt.runs.code import remove_folder
+from distopt.runs.code import remove_folder, short_name
 from distopt.runs.identity import FILES, remove_hashes
 from distopt.runs.results import Run
 from distopt.schema import BUDGETS, Affects, affects, find_idle

@@ -11,13 +11,13 @@ from matplotlib.ticker import MaxNLocator
 
 from distopt.analysis.comparison.experiment import describe_runs
 from distopt.analysis.comparison.shown_metric import choose
-from distopt.analysis.names import short_name
 from distopt.metrics import convergence, staleness
 from distopt.metrics.convergence import Curve
 from distopt.records import ACCURACY
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.saving import save
 from distopt.report.figures.style import PAGE, STYLE, add_legend, color, list_entries
+from distopt.runs.code import short_name
 from distopt.runs.results import Run
 
 

@@ -20,11 +20,12 @@ from matplotlib.patches import Patch
 
 from distopt.analysis.comparison.experiment import describe_configurations
 from distopt.analysis.comparison.grouping import Configuration
-from distopt.analysis.names import resolved, short_name
+from distopt.analysis.names import resolved
 from distopt.errors import ResultsError
 from distopt.report.figures.literal import Figure
 from distopt.report.figures.options import Color, current
 from distopt.report.figures.ticks import label_logarithmic
+from distopt.runs.code import short_name
 from distopt.system.terminal import printable
 
 COLUMN, PAGE = 3.4, 7.0  # widths of one and of two text columns, inches

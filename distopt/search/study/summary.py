@@ -4,9 +4,9 @@ import shlex
 from collections.abc import Sequence
 from dataclasses import replace
 
-from distopt.analysis.names import short_name
 from distopt.analysis.tuning.record import Membership, Record
 from distopt.analysis.tuning.result import TuningResult
+from distopt.runs.code import short_name
 from distopt.schema.overrides import Overrides
 from distopt.schema.spelling import spell_override
 from distopt.search.study.agenda import Agenda

@@ -18,6 +18,7 @@ LACKING: Mapping[str, Any] = {
     "listed": {},  # up to 0.11, which listed only clusters and workers
     "varied": (),  # likewise
     "reference": "",  # up to 0.12
+    "borrowed_bytes": {},  # likewise
 }
 
 

@@ -22,8 +22,11 @@ Settings = Mapping[str, Any]
 
 def count_bytes(evals: Table, commits: Table, info: Settings, config: Settings) -> dict[str, Array]:
     """Return the costs `bytes` and `bytes_up` at each evaluation."""
-    sent = sent_by(evals, commits, "bytes_up")
-    received = sent_by(evals, commits, "bytes_down")
+    return combine_bytes(sent_by(evals, commits, "bytes_up"), sent_by(evals, commits, "bytes_down"), info, config)
+
+
+def combine_bytes(sent: Array, received: Array, info: Settings, config: Settings) -> dict[str, Array]:
+    """Return these costs from the bytes that all workers have sent and received."""
     if twice(info, config):  # more is sent while messages are under way, and more received when a worker returns
         between_workers = np.maximum(sent, received)
     elif info.get("peering"):  # the partner in a meeting sends the reply

@@ -183,6 +183,27 @@ def test_the_answer_has_the_gaps_and_bytes_of_the_final_runs(capsys):
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("in_empty_folder")
+@pytest.mark.parametrize(
+    "exchange",
+    [
+        "launcher.exchange=allreduce",
+        "cluster.network.collective=doubling",
+        "cluster.server.colocated=true",
+        "cluster.server.seconds=0.01",  # where a ring is faster
+    ],
+)
+@pytest.mark.parametrize("fewest", [1, 2])
+def test_a_shared_baseline_has_the_bytes_of_a_run_with_each_points_workers(exchange, fewest):
+    plain = f"{SHARED} global_batch_size=16 optimizer=synchronous {exchange}"
+    distopt.tune(plain, f"workers={fewest},8 trials=1 final_seeds=1", progress=False)
+    _, many = compare_runs(gather(["tuning"])).rank().workloads
+    (place,) = many.places
+    assert {run.clients for run in place.entry.runs} == {fewest}
+    assert place.entry.sent == distopt.run(plain.replace("processes=1", "workers=8")).sent[-1]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("in_empty_folder")
 def test_the_lines_of_two_keys_have_titles():
     grid = "workers=2,4 by=optimizer.window optimizer.window=2,8 trials=1 final_seeds=1"
     assert main(["tune", *STANDARD.split(), *grid.split()]) == 0

@@ -39,16 +39,17 @@ def set_own_workers(run: Run, record: Record) -> Run:
     return replace(run, config=changed(run.config, {"workers": record.workers, "batch_size": batch_size}))
 
 
-def average_sent(runs: Sequence[Run], record: Record) -> float:
-    """Return the mean bytes of some final runs with a workload's workers; NaN if none tells them."""
+def average_sent(runs: Sequence[Run], record: Record, label: str) -> float:
+    """Return the mean bytes of a contender's final runs with a workload's workers; NaN if none tells them."""
     sizes = []
     for run in runs:
         with suppress(ResultsError, IndexError):  # its commits are damaged, or it has no evaluation
-            sizes.append(_count_sent(run, record))
+            sizes.append(_count_sent(run, record, label))
     return fmean(sizes) if sizes else math.nan
 
 
-def _count_sent(run: Run, record: Record) -> float:
-    """Return the bytes of a run. One worker sends nothing, and synchronous SGD as much for each of several."""
-    workers = record.workers if record.has_borrowed(run) else run.clients
-    return 0.0 if workers == 1 else float(run.sent[-1]) * workers / run.clients
+def _count_sent(run: Run, record: Record, label: str) -> float:
+    """Return the bytes of a run. One worker sends nothing."""
+    if record.has_borrowed(run):
+        return 0.0 if record.workers == 1 else record.borrowed_bytes.get(label, math.nan)
+    return 0.0 if run.clients == 1 else float(run.sent[-1])

@@ -181,7 +181,7 @@ def _measure_cost(configuration: Configuration, goal: Goal, axis: Axis) -> float
     record, costs = configuration.record, []
     assert record
     if axis == "bytes":
-        return average_sent(configuration.finished, record)
+        return average_sent(configuration.finished, record, configuration.name)
     for run in filter(lambda run: run.has_axis(axis), configuration.finished):
         if record.has_borrowed(run) and (axis == TIME or COSTS[axis].is_traffic):
             continue

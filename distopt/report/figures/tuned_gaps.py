@@ -94,7 +94,7 @@ def _tabulate_points(tuning: TuningResult, configurations: Sequence[Configuratio
 def _read_sent(record: Record, contender: str, configurations: Sequence[Configuration]) -> Interval:
     """Return the bytes of a run; none if it sends nothing, which a logarithmic axis cannot show."""
     runs = [run for each in configurations if each.record is record and each.name == contender for run in each.runs]
-    return UNKNOWN._replace(value=average_sent(runs, record) or np.nan)
+    return UNKNOWN._replace(value=average_sent(runs, record, contender) or np.nan)
 
 
 def _lay_out(count: int, labels: Sequence[str]) -> tuple[Figure, list[Axes]]:

@@ -7,7 +7,7 @@ from omegaconf import OmegaConf
 
 from distopt.analysis.goal import Goal
 from distopt.analysis.tuning.tuned import Tuned
-from distopt.config.spaces import Inclusion
+from distopt.config.spaces import Choices, Inclusion
 from distopt.schema.overrides import Overrides
 from distopt.search.tuning.contenders import WINDOW, Contender
 
@@ -59,6 +59,33 @@ def _adopt_baseline(
         if other.is_data_parallel and has_same_inner and contender.permits(lent):
             return adopt_setting(best, lent)
     return best
+
+
+def choose_lent_setting(contender: Contender, search: Tuned, goal: Goal) -> Overrides | None:
+    """Return the setting from which the search on a neighbouring workload starts; None if there is no good one.
+
+    It is the best one, apart from special cases outside the search space. No search would find its way back from
+    there, and so the method itself would never be tried.
+    """
+    if search.chosen is None or not search.has_scored:
+        return None
+    others = [trial.setting for trial in search.list_best_first(goal) if not trial.failed]
+    for setting in (search.chosen, *others):
+        if not any(_is_beyond_space(contender, key, value) for key, value in setting.items()):
+            return setting
+    return None
+
+
+def _is_beyond_space(contender: Contender, key: str, value: str) -> bool:
+    """Return whether a special case has set a key that is not searched, or set it outside its space."""
+    dimension = contender.space.get(key)
+    if dimension is None:
+        return any(key in relation.set for relation in contender.includes)
+    if not contender.is_special(key, value):
+        return False
+    if isinstance(dimension, Choices):
+        return value not in dimension.values
+    return value == "null" or not dimension.low <= float(value) <= dimension.high
 
 
 def list_included(

@@ -6,12 +6,14 @@ import pandas as pd
 import pytest
 from rich.console import Console
 
+from distopt.analysis.goal import Score
 from distopt.analysis.tuning.stored_study import read_study
+from distopt.analysis.tuning.tuned import Trial, Tuned
 from distopt.cli import main
 from distopt.errors import ConfigError
 from distopt.schema.overrides import Overrides
 from distopt.search.study.agenda import plan_agenda
-from distopt.search.study.carry_out import carry_out
+from distopt.search.study.carry_out import Result, _collect_earlier, carry_out
 from distopt.search.study.file import read
 from distopt.search.study.plan import Study
 from distopt.search.tuning.protocol import find_start
@@ -92,6 +94,35 @@ def test_a_start_has_all_searched_keys_and_leaves_fixed_values_alone(tmp_path, o
     workload = study_of(tmp_path, f"workloads:\n  a: {own}\n").workload("a")
     task = Task(workload.contenders[0], workload.settings, workload.goal)
     assert find_start(task, SETTING) == (SETTING if is_taken else None)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("optimizer", "own", "special", "is_lent"),
+    [
+        ("adag", "optimizer.gamma=0.01", "optimizer.gamma=1e30", False),
+        ("fedprox", "optimizer.proximal=0.1", "optimizer.proximal=0", False),
+        ("fednova", "local.learning_rate=0.1", "local.learning_rate=0.1 optimizer.dynamic=false", False),
+        (
+            "diloco",
+            "optimizer.learning_rate=0.7 optimizer.momentum=0.9",
+            "optimizer.learning_rate=1 optimizer.momentum=0",
+            True,
+        ),
+    ],
+)
+def test_no_search_starts_at_a_special_case_that_it_cannot_leave(tmp_path, optimizer, own, special, is_lent):
+    (tmp_path / "mine.yaml").write_text(HEAD.replace("agn", optimizer) + "workloads:\n  a: workers=2\n")
+    workload = Study(read(str(tmp_path / "mine.yaml"))).workload("a")
+    own, special = Overrides.parse(own), Overrides.parse(special)
+    trials = Trial(own, (Score(0.4, "scored"),)), Trial(special, (Score(0.3, "scored"),))
+    neighbour = Result(workload, workload.goal, [Tuned(optimizer, 0, trials, chosen=special)])
+    starts = _collect_earlier(workload, "a", {"a": neighbour}).starts
+    assert starts == {(optimizer, 0): special if is_lent else own}
+
+    missed = Trial(own, (Score(float("inf"), "missed"),))
+    neighbour = neighbour._replace(tuned=[Tuned(optimizer, 0, (missed, trials[1]), chosen=special)])
+    assert bool(_collect_earlier(workload, "a", {"a": neighbour}).starts) == is_lent
 
 
 @pytest.mark.parametrize(

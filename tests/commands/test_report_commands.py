@@ -61,7 +61,11 @@ def test_a_run_without_a_result_is_in_every_table(sweep, capsys, format, status)
     folders.write(sweep / "z", settings=settings, facts=facts, **empty)
     assert call(compare, sweep, "--format", format) == 0
     printed = capsys.readouterr().out
-    assert any(line.lstrip("| ").startswith("Downpour SGD ") and status in line for line in printed.splitlines())
+    if format == "json":
+        assert {row["configuration"]: row["status"] for row in json.loads(printed)["rows"]}["downpour"] == status
+    else:
+        name = "downpour," if format == "csv" else "Downpour SGD "
+        assert any(line.lstrip("| ,").startswith(name) and status in line for line in printed.splitlines())
 
 
 @pytest.mark.slow

@@ -14,6 +14,7 @@ from distopt.testing import check
 from distopt.testing.rules import check_declarations
 from distopt.training.building import build
 from distopt.training.checks.properties import apart, inseparable
+from distopt.training.checks.verification import refutes_mean_only
 from distopt.training.checks.warnings import warnings_of
 from tests.optimizers.defaults import from_yaml
 
@@ -24,6 +25,10 @@ def trimmed(declared=None):
 
     server = additive(fold=lambda messages: jax.tree.map(middle, messages)).declare(mean_only=declared)
     return DistributedOptimizer(DELTA, server, BARRIER)
+
+
+def falsely_declared():
+    return trimmed(declared=True)
 
 
 def built(words):
@@ -84,3 +89,22 @@ def test_declarations_hold_through_local_optimizers_and_wrappers(words):
     rules = experiment.method.optimizer
     assert None not in (rules.server.mean_only, rules.server.elementwise)
     check_declarations(rules, 8, experiment.problem.model.initial[0])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", choices("optimizer"))
+def test_a_packaged_rule_that_takes_the_mean_needs_no_probe(name, monkeypatch):
+    experiment = built(f"optimizer={name} workers=4 launcher=sim")
+    if experiment.method.optimizer.server.mean_only:
+        assert not refutes_mean_only(
+            experiment.method.optimizer, experiment.problem.model.initial[0], experiment.workers
+        )
+    monkeypatch.setattr("distopt.training.checks.properties.refutes_mean_only", lambda *_: pytest.fail("probed"))
+    if experiment.method.optimizer.server.mean_only is not None:
+        apart(experiment)
+
+
+@pytest.mark.slow
+def test_an_own_declaration_is_still_probed():
+    experiment = built(f"optimizer=averaging optimizer.name={__name__}:falsely_declared workers=4")
+    assert "not their sum" in apart(experiment)

@@ -24,7 +24,8 @@ def predict_borrowed_bytes(
     contenders: Sequence[Contender], searches: Sequence[Tuned], workers: int
 ) -> dict[str, float]:
     """Return the bytes of a run at its best setting, by the label of each contender that ran with other `workers`."""
-    by_contender, predicted = by_label(searches), {}
+    by_contender = by_label(searches)
+    predicted = {}
     for contender in contenders:
         own = contender.config()
         settings = [search.chosen for search in by_contender[contender.label] if search.chosen is not None]

@@ -97,7 +97,6 @@ class Display:
         runs: Sequence[RunProgress],
         train_samples: int | None,
         metrics: Sequence[Metric] = (LOSS,),
-        evaluated: str = "center",
         *,
         live: bool = True,
         sample_tokens: int | None = None,
@@ -109,7 +108,6 @@ class Display:
         self._latest = 0  # the position of the run that reported last
         self._train_samples = train_samples
         self._metrics = metrics
-        self._evaluated = evaluated
         self._sample_tokens = sample_tokens
         self._readings: list[Reading] = []  # at the first and the latest commits, so that start-up does not count
         self._logged = time.monotonic()
@@ -184,11 +182,11 @@ class Display:
         clock, pace = f"time {last['time_s']:.1f} s", self._describe_pace()
         numbers = [self._count_updates(), *(pace or [clock])]
         if run.evaluation and run.evaluation["update"] > 0:
-            primary = self._metrics[0]
-            numbers.append(f"{primary.name} of the {self._evaluated} {run.evaluation[primary.name]:{primary.format}}")
+            primary, split = self._metrics[0], run.evaluation["split"]
+            numbers.append(f"{split} {primary.name} {run.evaluation[primary.name]:{primary.format}}")
         for metric in sorted(self._metrics, key=lambda metric: metric.name != LOSS.name):
             if metric.name in last:  # of the workers' own batches
-                numbers.append(f"{metric.name} {_mean(recent, metric.name):{metric.format}}")
+                numbers.append(f"batch {metric.name} {_mean(recent, metric.name):{metric.format}}")
         if pace:
             numbers.append(clock)
         numbers.append(f"staleness {_mean(recent, 'staleness'):.1f}")

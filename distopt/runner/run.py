@@ -194,7 +194,6 @@ def _make_display(runs: Sequence[ActiveRun], console: Console, *, shows_title: b
         ],
         experiment.problem.train_samples,
         experiment.problem.model.metrics,
-        experiment.method.optimizer.evaluated_words,
         live=not debugging.is_eager(experiment.spec.recipe),  # it would overwrite the debugger's prompt
         sample_tokens=data.shape[0] if data and data.kind == "tokens" else None,
     )

@@ -49,9 +49,10 @@ def test_the_progress_line_says_what_its_number_is_of(monkeypatch: pytest.Monkey
     monkeypatch.setattr("distopt.runner.display.LOG_EVERY_S", -1)
     row = {"update": 5, "time_s": 1.0, "samples": 32, "loss": 2.0, "staleness": 0}
     printed = StringIO()
-    display = Display(Console(file=printed, width=80), "title", [RunProgress(None)], None, evaluated="workers' mean")
-    display.update(News([row], [{"update": 4, "loss": 0.5}]))
-    assert printed.getvalue() == "update 5  time 1.0 s  loss of the workers' mean 0.5000  loss 2.0000\n"
+    display = Display(Console(file=printed, width=80), "title", [RunProgress(None)], None)
+    evaluations = [{"update": 4, "split": "train", "loss": 0.4}, {"update": 4, "split": "validation", "loss": 0.5}]
+    display.update(News([row], evaluations))
+    assert printed.getvalue() == "update 5  time 1.0 s  validation loss 0.5000  batch loss 2.0000  staleness 0.0\n"
 
 
 @pytest.mark.slow
@@ -65,7 +66,7 @@ def test_progress_counts_all_seeds_within_80_columns(tmp_path: Path, monkeypatch
     counts = [int(line.split()[3].removesuffix("/12")) for line in lines]
     assert counts == sorted(counts)
     assert counts[-1] == 12
-    assert "accuracy of the center" in lines[-1]
+    assert "validation accuracy" in lines[-1]
     assert not any("…" in line or len(line) > 80 for line in lines)
 
 
@@ -78,8 +79,8 @@ def test_the_pace_of_a_resumed_run_is_that_since_its_first_commit(monkeypatch, l
     display = Display(Console(file=printed, width=80), None, [resumed], 10**7, sample_tokens=1024)
     for wall.now, update, time_s in ((500.0, 13_765, 107.0), (560.0, 13_865, 108.0)):
         row = {"update": update, "time_s": time_s, "samples": 51_200, "loss": 3.6, "staleness": 0}
-        display.update(News([row], [{"update": 13_000, "loss": 3.5}]))
-    expected = f"update 13,865/18,865  {left} left  tokens/s 873,813  loss of the center 3.5000"
+        display.update(News([row], [{"update": 13_000, "split": "validation", "loss": 3.5}]))
+    expected = f"update 13,865/18,865  {left} left  tokens/s 873,813  validation loss 3.5000"
     assert printed.getvalue().splitlines()[-1] == expected
 
 

@@ -22,7 +22,8 @@ INT8 = "optimizer=diloco compression=both compression@compression.commits=int8"
 RING = "cluster.network.collective=ring"
 COLOCATED = "cluster.server.colocated=true"
 SLEEPING = f"local={Path(__file__).with_name('sleeping_adam.py')}:sleeping_adam"
-ONE_PORT = f"workers={HOSTS - 1} cluster.network.shared=true"  # one worker is on the server's host, and needs no link
+SERVER = "cluster.network.collective=server cluster.network.shared=true"
+ONE_PORT = f"{SERVER} workers={HOSTS - 1}"  # one worker is on the server's host, and needs no link
 SETTLING_ROUNDS = 2  # after the links have changed
 TIMED_ROUNDS = 8
 
